@@ -37,8 +37,8 @@ pub static PLATFORM: Platform =
 const ORDER: &[&str] = &[
     "Installation commands:", "cluster", "export", "profile", "certs", "image", "images", "bundle",
     "Farm commands:", "build", "bake", "exec", "ps", "usage", "erase-log", "credentials", "token", "key", "s3-lifecycle",
-    "Farm project commands:", "logs", "stop", "prune", "rm", "expiry",
-    "One-host farm commands:", "up", "dashboard", "accept",
+    "Farm project commands:", "logs", "stop", "prune", "rm", "accept", "expiry",
+    "One-host farm commands:", "up", "dashboard",
     "Delivery commands:", "pkg", "cell", "store", "migrate",
     "App commands:", "app",
     "Console commands:", "login", "logout", "whoami", "tokens", "members", "teams", "people", "audit",

@@ -67,7 +67,7 @@ pub enum Command {
     Rm(Box<host::RmArgs>),
     /// Empty the caches of the named projects, or of all that have not been used for a long time
     Prune(Box<host::PruneArgs>),
-    /// Let a repository use a project's cache on this host, although the repository's ids have changed
+    /// Let a repository use a project's cache, although the repository's ids have changed
     Accept(Box<host::AcceptArgs>),
     /// Build an image on the farm: route, build with docker buildx or buildctl, release
     Build(Box<build::BuildArgs>),

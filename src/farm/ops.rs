@@ -15,6 +15,7 @@ mod installed;
 pub mod lifecycle;
 mod objects;
 mod orphan;
+mod pins;
 pub mod projects;
 pub(crate) mod remote;
 mod secrets;

@@ -88,6 +88,7 @@ async fn during_a_build(console: &Console) -> Result<()> {
     mentions(&VIEWER.exits(1, &format!("prune {KEY} --cluster")).await?, &["platform-admin"])?;
     // The sign-in alone sends no deletion to the cluster.
     mentions(&ADMIN.exits(1, &format!("prune {KEY}")).await?, &["add --cluster"])?;
+    mentions(&ADMIN.exits(2, &format!("accept {KEY} --cluster")).await?, &["choose a kubeconfig"])?;
     mentions(&ADMIN.exits(5, &format!("rm {KEY} --cluster")).await?, &["1 build is running"])?;
     mentions(&ADMIN.exits(1, &format!("prune {KEY} --cluster --wait=0s")).await?, &["the deletion continues"])?;
     let path = format!("/api/farm/projects/{KEY}/insight");

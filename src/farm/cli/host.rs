@@ -1,5 +1,5 @@
-//! The verbs that act on one project: `logs`, `stop`, `rm` and `prune` on this host or in a cluster, and `accept` on
-//! this host. This file finds the farm on this host, also for other verbs.
+//! The verbs that act on one project: `logs`, `stop`, `rm`, `prune` and `accept`, on this host or in a cluster.
+//! This file finds the farm on this host, also for other verbs.
 
 mod accept;
 mod discard;

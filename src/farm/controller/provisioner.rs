@@ -24,7 +24,7 @@ use bko_farm_core::queue::{self, Position};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::snapshot;
 use bko_farm_core::status_ops::{Operation, Outcome};
-use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
+use bko_farm_core::tenancy::{self, TenancyRefusal};
 use bko_farm_core::validate::servable;
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
@@ -246,10 +246,7 @@ impl Farm {
     /// Publishes the denial as an Event on the project, at most once a minute.
     fn deny(&self, there: &BuildProject, denied: TenancyRefusal) -> ProvisionError {
         let (key, now) = (there.name_any(), Instant::now());
-        let denied = denied.or_accept(&format!(
-            "kubectl -n {} annotate buildproject {key} {REPOSITORY_ID}- {OWNER_ID}-",
-            self.settings.namespace
-        ));
+        let denied = denied.or_accept(&format!("bko-install accept {key} --namespace {}", self.settings.namespace));
         let mut told = lock(&self.told);
         told.retain(|_, at| now.duration_since(*at) < TELL_AGAIN);
         if let Entry::Vacant(entry) = told.entry(key) {

@@ -1,4 +1,4 @@
-//! A farm in a cluster, as `logs`, `stop`, `rm` and `prune` reach it. IO: the console or the API server.
+//! A farm in a cluster, as the verbs for a project reach it. IO: the console or the API server.
 //!
 //! The console runs the same operations that a kubeconfig runs here, so both ways have the same rules.
 #![expect(clippy::disallowed_methods, reason = "shell: last uses are judged as of now")]
@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bko_api_client::{Client, reason};
-use bko_base::error::{Failure, Reason, failed};
+use bko_base::error::{Failure, Reason, failed, usage};
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle;
@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::objects::{in_time, older_farm};
-use super::{acts, daemon_log, expiry, orphan, projects, unused};
+use super::{acts, daemon_log, expiry, orphan, pins, projects, unused};
 
 /// The way to a farm in a cluster.
 pub(crate) enum Remote {
@@ -86,6 +86,18 @@ impl Remote {
                     _ => failure,
                 })
             }
+        }
+    }
+
+    /// Gives a project to the next verified repository of its name. Returns whether it was pinned.
+    pub(crate) async fn accept(&self, key: &ProjectKey) -> Result<bool, Failure> {
+        match self {
+            Self::Cluster(client, namespace) => {
+                pins::remove(&Api::namespaced(client.clone(), namespace), key.as_str()).await
+            }
+            // The ids are annotations, and the console may write only a project's status.
+            Self::Console(_) => Err(usage("the console cannot change which repository owns a project")
+                .hint("choose a kubeconfig with --namespace, --context or --kubeconfig")),
         }
     }
 

@@ -12,7 +12,7 @@ use bko_testkit::issuer::{Issuer, Key};
 use bko_testkit::server::{self, KEY, Server};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::PostParams;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -283,7 +283,7 @@ pub(crate) async fn a_repository_is_known_by_its_ids_and_anothers_needs_the_prin
     ensure!(status == 202 && pins(answer["key"].as_str().unwrap_or_default()).await? == some("5", "65"), "{answer}");
 
     // On every replica, whatever it has seen.
-    let command = format!("kubectl -n {} annotate buildproject {KEY} {REPOSITORY_ID}- {OWNER_ID}-", farm.namespace);
+    let command = format!("bko-install accept {KEY} --namespace {}", farm.namespace);
     for server in [&one, &two] {
         for claims in [ids("99", "65"), ids("74", "12"), pull(ids("99", "12"))] {
             let (status, answer) = ask(server, &claims).await?;
@@ -295,8 +295,13 @@ pub(crate) async fn a_repository_is_known_by_its_ids_and_anothers_needs_the_prin
     ensure!(pins(KEY).await? == some("74", "65"));
 
     // The command, as it would be run.
-    let unpin = json!({"metadata": {"annotations": {REPOSITORY_ID: null, OWNER_ID: null}}});
-    api.patch(KEY, &PatchParams::default(), &Patch::Merge(unpin)).await?;
+    for was_pinned in [true, false] {
+        let mut accept = tokio::process::Command::new(bko_testkit::executable::executable()?);
+        accept.args(command.split(' ').skip(1)).arg("--json").env_clear().env("KUBECONFIG", cluster.kubeconfig());
+        let output = bko_testkit::in_time("accept", accept.kill_on_drop(true).output()).await??;
+        let printed = serde_json::from_slice::<Value>(&output.stdout).ok();
+        ensure!(printed == Some(json!({"key": KEY, "pinned": was_pinned})), "{output:?}");
+    }
     until_true("it is accepted", async || Ok(ask(&two, &ids("99", "65")).await?.0 == 202)).await?;
     ensure!(pins(KEY).await? == some("99", "65"));
     until_true("the other is refused", async || Ok(ask(&one, &ids("74", "65")).await?.0 == 403)).await?;

@@ -74,8 +74,7 @@ fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String
                      `bko-install ps --all{state}` lists the keys"
             ),
             ApiError::Refused { .. } => {
-                "allow more time with --route-wait; `bko-install ps --all` shows what daemons are waiting for"
-                    .into()
+                "allow more time with --route-wait; `bko-install ps --all` shows what daemons are waiting for".into()
             }
             source => return hints::hint(source, shown),
         },

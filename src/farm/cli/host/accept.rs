@@ -1,18 +1,23 @@
-//! `bko-install accept`. IO: the control socket of the farm on this host.
+//! `bko-install accept`. IO: the control socket of the farm on this host, or the API server.
 
 use bko_engine::cli::exit::Failure;
-use bko_engine::cli::{Global, OutputArgs, block_on};
+use bko_engine::cli::{Examples as _, Global, OutputArgs, block_on};
 use bko_farm_core::key::ProjectKey;
 use clap::Args;
 use serde_json::json;
 
-use super::layout;
+use super::target::{Effect, Target, TargetArgs};
 use crate::cli::print;
-use crate::host::args::StateArgs;
 use crate::ops::host as ops;
 
-/// Let a repository use a project's cache on this host, although the repository's ids have changed.
+/// Let a repository use a project's cache, although the repository's ids have changed.
 #[derive(Debug, Args)]
+#[command(after_long_help = "Acts on the farm on this host, unless you name a cluster. --kubeconfig, --context and \
+         --namespace choose the kubeconfig. The console cannot do this, so --cluster is refused if you are signed in.")]
+#[command(examples = [
+    "accept p41bd34a2227aca39  # On this host",
+    "accept p41bd34a2227aca39 --namespace buildkit-builds  # In the cluster of the kubeconfig",
+])]
 pub struct AcceptArgs {
     /// Key of the project, as shown in the build's error; may be repeated
     #[arg(required = true)]
@@ -22,7 +27,7 @@ pub struct AcceptArgs {
     output: OutputArgs,
     /// Where the farm is.
     #[command(flatten)]
-    state: StateArgs,
+    target: TargetArgs,
 }
 
 /// Runs `accept`.
@@ -30,15 +35,18 @@ pub struct AcceptArgs {
 /// # Errors
 /// The farm refuses a key. Earlier keys are already accepted.
 pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
-    let layout = layout(&args.state)?;
     block_on(async {
+        let target = args.target.find_running(Effect::Deletes, global).await?;
         for key in &args.keys {
-            let accepted = ops::accept(&layout, key).await?;
-            let what = match accepted.pinned {
+            let pinned = match &target {
+                Target::Host(layout) => ops::accept(layout, key).await?.pinned,
+                Target::Remote(farm) => farm.accept(key).await?,
+            };
+            let what = match pinned {
                 true => "will be assigned to the next verified repository of that name",
                 false => "was not pinned to a repository",
             };
-            let document = json!({"key": key.as_str(), "pinned": accepted.pinned});
+            let document = json!({"key": key.as_str(), "pinned": pinned});
             print::result(args.output, global, &document, &format!("{key} {what}"))?;
         }
         Ok(())

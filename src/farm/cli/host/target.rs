@@ -1,4 +1,4 @@
-//! Which farm `logs`, `stop`, `rm` and `prune` act on. IO: the state folder, the saved sign-in and the kubeconfig.
+//! Which farm the verbs for a project act on. IO: the state folder, the saved sign-in and the kubeconfig.
 //!
 //! A project has the same key in every farm. So a farm on this host that is down never hands a command on to a cluster,
 //! and a command that deletes goes to a cluster only if its command line says so.
@@ -49,7 +49,7 @@ pub(super) enum Target {
     Remote(Remote),
 }
 
-/// Whether a command deletes data.
+/// Whether a command deletes data, such as a cache or the ids that protect one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Keeps,

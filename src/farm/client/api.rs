@@ -126,6 +126,29 @@ pub struct Routed {
     /// The build's page.
     #[serde(default, deserialize_with = "page")]
     pub(super) dashboard_url: Option<String>,
+    /// The index of the request that this answers.
+    #[serde(skip)]
+    pub(super) index: usize,
+}
+
+/// How a route is used. Older servers ignore these fields.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RouteOptions {
+    /// The id of the build that the route replaces.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) renews: String,
+    /// No build of this route exports to the cold cache.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) skip_export: bool,
+}
+
+#[derive(Serialize)]
+struct RouteBody<'a> {
+    #[serde(flatten)]
+    request: &'a RouteRequest,
+    #[serde(flatten)]
+    options: &'a RouteOptions,
 }
 
 /// A person will click on it, and CI systems obey some lines. So what is no plain address is left out, and no error.
@@ -235,8 +258,8 @@ impl Api {
     }
 
     /// Asks for a daemon once. A caller who drops this releases the build.
-    pub(super) async fn route(&self, request: &RouteRequest) -> Result<Routed, ApiError> {
-        answer(&self.post("/route", request).await?, "/route")
+    pub(super) async fn route(&self, request: &RouteRequest, options: &RouteOptions) -> Result<Routed, ApiError> {
+        answer(&self.post("/route", &RouteBody { request, options }).await?, "/route")
     }
 
     /// Wakes a daemon, and waits for nothing.
@@ -413,8 +436,13 @@ mod tests {
             arch: "amd64".into(),
             untrusted: false,
         };
-        let json = serde_json::to_string(&request).unwrap();
-        assert_eq!(json, r#"{"repo":"github.com/acme/shop","arch":"amd64"}"#);
+        let json = |renews: &str, skip_export| {
+            let options = RouteOptions { renews: renews.to_owned(), skip_export };
+            serde_json::to_string(&RouteBody { request: &request, options: &options }).unwrap()
+        };
+        assert_eq!(json("", false), r#"{"repo":"github.com/acme/shop","arch":"amd64"}"#);
+        let renewal = r#"{"repo":"github.com/acme/shop","arch":"amd64","renews":"0f","skipExport":true}"#;
+        assert_eq!(json("0f", true), renewal);
         let json = serde_json::to_string(&Completion { key: "p1", build_id: "" }).unwrap();
         assert_eq!(json, r#"{"key":"p1"}"#);
     }

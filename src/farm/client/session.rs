@@ -118,7 +118,7 @@ impl Build {
         let prepared = tokio::select! {
             biased;
             stop = stops.next() => return Ok(Attempt::Ended { code: stop.code(), stopped: Some(stop) }),
-            prepared = self.prepare(routes, repeated, narrator) => prepared,
+            prepared = self.prepare(routes, repeated, route::Exports::IfGranted, narrator) => prepared,
         };
         let nodes = match prepared {
             Ok(nodes) => nodes,

@@ -363,6 +363,14 @@ impl Provisioner for Farm {
         }
     }
 
+    async fn renew(&self, key: &ProjectKey, build: &BuildId, previous: &BuildId) -> Result<bool, ProvisionError> {
+        let renew = Operation::Renew { id: build.digest(), previous: previous.digest() };
+        match self.submit(key, renew.by(build.caller())).await? {
+            Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            outcome => Ok(outcome == Outcome::Done),
+        }
+    }
+
     fn clones(&self, key: &ProjectKey) -> Vec<Load> {
         let Some(project) = self.view.project(key.as_str()) else { return Vec::new() };
         let load = |number| {

@@ -213,7 +213,15 @@ impl Writer {
 
 fn misses(operation: &Operation, outcome: Outcome) -> bool {
     let released = matches!(operation, Operation::End { .. }) && outcome == Outcome::Nothing;
-    released || outcome == Outcome::Forgotten
+    let unknown = is_renewal(operation) && outcome == Outcome::Nothing;
+    released || unknown || outcome == Outcome::Forgotten
+}
+
+fn is_renewal(operation: &Operation) -> bool {
+    match operation {
+        Operation::By(inner, _) => is_renewal(inner),
+        other => matches!(other, Operation::Renew { .. }),
+    }
 }
 
 fn answer_each(batch: Vec<QueuedOperation>, outcomes: &[Outcome]) {

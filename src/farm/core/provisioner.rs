@@ -200,6 +200,12 @@ pub trait Provisioner: Send + Sync + 'static {
         self.begin(key, build).await
     }
 
+    /// Registers `build` as the successor of `previous`, even while a reset waits for running builds. Returns false,
+    /// and registers nothing, if this daemon has no such build to renew.
+    async fn renew(&self, _key: &ProjectKey, _build: &BuildId, _previous: &BuildId) -> Result<bool, ProvisionError> {
+        Ok(false)
+    }
+
     /// The clones of a project by number, retiring ones included. Answers from memory.
     fn clones(&self, _key: &ProjectKey) -> Vec<Load> {
         Vec::new()

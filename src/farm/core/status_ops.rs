@@ -30,6 +30,13 @@ pub enum Operation {
         /// Digest of the build's identifier.
         id: String,
     },
+    /// A client replaces a route that it holds. The outcome is `Nothing` unless that route can be renewed here.
+    Renew {
+        /// Digest of the new identifier.
+        id: String,
+        /// Digest of the identifier that the client holds. It stays in flight until it is released.
+        previous: String,
+    },
     /// An operation that begins a build, and who asked for it.
     By(Box<Operation>, Caller),
     /// A build was released; without a digest, the oldest one.
@@ -151,6 +158,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
         Operation::BeginUnsaturated { id } => {
             saturated(project, id, settings, now).unwrap_or_else(|| begin(project, id, settings, now))
         }
+        Operation::Renew { id, previous } => renew(project, id, previous, settings, now),
         Operation::By(begin, caller) => {
             let before = status(project).inflight.last().map(|entry| entry.id.clone());
             let outcome = apply(project, begin, settings, now);
@@ -244,6 +252,33 @@ fn begin(project: &mut BuildProject, id: &str, settings: &Settings, now: Timesta
 fn note_use(status: &mut BuildProjectStatus, now: Timestamp) {
     (status.last_build_time, status.stopped_after) = (Some(Time(whole_second(now))), None);
     discard::note_use(status);
+}
+
+/// Registers the successor of a live entry. It adds nothing to the cadence, and a reset that still waits admits it.
+fn renew(project: &mut BuildProject, id: &str, previous: &str, settings: &Settings, now: Timestamp) -> Outcome {
+    let reset = discard::pending(project).filter(|_| discard::blocks_builds(project)).cloned();
+    let is_retiring = lifecycle::is_retiring(project);
+    let status = status(project);
+    let is_repeated = status.inflight.iter().any(|entry| entry.id == id);
+    if is_repeated {
+        return Outcome::Done;
+    }
+    let live: Vec<_> = lifecycle::live_entries(status, settings.max_build, now).collect();
+    let Some(held) = live.iter().find(|entry| entry.id == previous) else { return Outcome::Nothing };
+    let since = match reset {
+        Some(reset) if reset.committed => return Outcome::Nothing,
+        // The entry is dated at the request, so that renewals delay a reset for `max_build` at most.
+        Some(reset) => held.since.0.max(reset.since.0).min(now),
+        None if is_retiring => return Outcome::Nothing,
+        None => now,
+    };
+    if live.len() >= settings.max_inflight {
+        return Outcome::Saturated(live.len());
+    }
+    let successor = InflightEntry { id: id.to_owned(), since: Time(since) };
+    status.inflight = live.into_iter().cloned().chain([successor]).collect();
+    note_use(status, now);
+    Outcome::Done
 }
 
 /// The refusal of a build beyond the mark. A build that is registered already stays where it is.
@@ -394,6 +429,20 @@ mod tests {
         assert_eq!(apply(&mut p, &expire, &settings, at(700)), Outcome::Done);
         assert_eq!((ids(&p), p.status_or_default().inflight_builds), (vec!["id20".to_owned()], 1));
         assert_eq!(apply(&mut p, &expire, &settings, at(700)), Outcome::Nothing);
+    }
+
+    #[test]
+    fn a_renewal_needs_a_live_route_and_does_not_count_towards_the_cadence() {
+        let (mut p, settings) = (project("p1", &[0], Some(0)), Settings::default());
+        let renew = |id: &str, previous: &str| Operation::Renew { id: id.into(), previous: previous.into() };
+        assert_eq!(apply(&mut p, &renew("a", "unknown"), &settings, at(1000)), Outcome::Nothing);
+        for _ in 0..2 {
+            assert_eq!(apply(&mut p, &renew("a", "id0"), &settings, at(1000)), Outcome::Done);
+        }
+        assert_eq!(apply(&mut p, &renew("b", "id0"), &settings, at(7201)), Outcome::Nothing, "expired");
+        assert_eq!(ids(&p), ["id0", "a"]);
+        let status = p.status_or_default();
+        assert_eq!((status.last_build_time, status.recent_build_times.len()), (Some(Time(at(1000))), 0));
     }
 
     #[test]

@@ -78,14 +78,14 @@ impl Farm {
     }
 
     /// Registers a build, if the farm and its disk can take one.
-    async fn register(&self, key: &ProjectKey, begin: Operation) -> Result<(), ProvisionError> {
+    async fn register(&self, key: &ProjectKey, begin: Operation) -> Result<Outcome, ProvisionError> {
         self.open()?;
         disk::before_build(&self.core, key.as_str())
             .await
             .map_err(|full| ProvisionError::Unavailable { message: full.to_string(), retry_after: FULL_RETRY_AFTER })?;
         match self.submit(key, Change::Apply(begin)).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
-            _ => Ok(()),
+            outcome => Ok(outcome),
         }
     }
 
@@ -195,11 +195,16 @@ impl Provisioner for Farm {
     }
 
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        self.register(key, Operation::Begin { id: build.digest() }.by(build.caller())).await
+        self.register(key, Operation::Begin { id: build.digest() }.by(build.caller())).await.map(drop)
     }
 
     async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        self.register(key, Operation::BeginUnsaturated { id: build.digest() }.by(build.caller())).await
+        self.register(key, Operation::BeginUnsaturated { id: build.digest() }.by(build.caller())).await.map(drop)
+    }
+
+    async fn renew(&self, key: &ProjectKey, build: &BuildId, previous: &BuildId) -> Result<bool, ProvisionError> {
+        let renew = Operation::Renew { id: build.digest(), previous: previous.digest() };
+        Ok(self.register(key, renew.by(build.caller())).await? == Outcome::Done)
     }
 
     fn clones(&self, key: &ProjectKey) -> Vec<Load> {

@@ -60,6 +60,32 @@ impl Registration {
         registered.await.unwrap_or_else(|error| Err(ProvisionError::Refused(error.to_string())))
     }
 
+    /// Registers a build as the successor of `previous`, if this daemon has that one. It runs to its end as
+    /// [`Registration::begin`] does.
+    pub(super) async fn renew(
+        provisioner: Arc<dyn Provisioner>,
+        key: ProjectKey,
+        build: BuildId,
+        previous: BuildId,
+        releases: TaskTracker,
+    ) -> Result<Option<Self>, ProvisionError> {
+        let entry =
+            Self { provisioner, key, build, releases: releases.clone(), runtime: Handle::current(), kept: false };
+        let registered = releases.spawn(async move {
+            let renewed = entry.provisioner.renew(&entry.key, &entry.build, &previous).await;
+            match renewed {
+                Ok(true) => Ok(Some(entry)),
+                // Nobody knows whether it was persisted: release it.
+                Err(error @ ProvisionError::Unavailable { .. }) => Err(error),
+                refused => {
+                    entry.keep();
+                    refused.map(|_| None)
+                }
+            }
+        });
+        registered.await.unwrap_or_else(|error| Err(ProvisionError::Refused(error.to_string())))
+    }
+
     /// The key of the daemon that has the build.
     pub(super) fn key(&self) -> &ProjectKey {
         &self.key

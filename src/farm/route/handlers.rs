@@ -21,7 +21,7 @@ use super::entry::Registration;
 use super::identity::{AuthRefusal, Identity, is_owner};
 use super::limit::Caller;
 use super::metrics::Outcome;
-use super::request::{self, BadRequest, Fields};
+use super::request::{self, BadRequest, Fields, RouteOptions};
 use super::serve::Arrival;
 use super::spread;
 
@@ -57,17 +57,32 @@ impl Shared {
     }
 
     async fn route(&self, call: &mut Call, request: Request) -> Result<HttpAnswer, HttpRefusal> {
-        let project = self.admit(call, request).await?;
+        let (project, options) = self.admit(call, request).await?;
         call.wants(&project);
-        let timer = self.metrics.route();
-        let (key, entry) = self.register(call, &project).await?;
+        let mut timer = self.metrics.route();
+        let renewed = match &options.renews {
+            Some(previous) => self.renew(call, &project, previous).await?,
+            None => None,
+        };
+        let (key, entry) = if let Some(entry) = renewed {
+            timer.skip();
+            (entry.key().clone(), entry)
+        } else {
+            self.register(call, &project).await?
+        };
         let outcome = self.wait_ready(call, &key).await?;
         let outcome = if project.untrusted { Outcome::Untrusted } else { outcome };
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
         let pair = self.provisioner.client_pair(&key).await;
         let pair = pair.map_err(|error| HttpRefusal::provisioning("issue client certificate", error))?;
         // This comes last, so that a route that fails does not use up the export grant.
-        let cache = self.cold_cache(call, &key, Purpose::Build).await;
+        let cache = if options.skip_export {
+            // A prewarm asks for no grant either.
+            let cache = self.cold_cache(call, &key, Purpose::Prewarm).await;
+            cache.map(|cache| ColdCache { skip_export: true, ..cache })
+        } else {
+            self.cold_cache(call, &key, Purpose::Build).await
+        };
         let extras = Extras { cache, dashboard_url: self.page("builds", &id::of_route(&entry.build().digest())) };
         let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, pair, extras, outcome.as_str())?;
         timer.succeed(outcome);
@@ -84,9 +99,7 @@ impl Shared {
                 .await
                 .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
             call.about(&key);
-            let build =
-                BuildId::random().map_err(|error| HttpRefusal::internal(format!("generate a build id: {error}")))?;
-            let begin = self.place(&key, build.drawn_for(call.caller()));
+            let begin = self.place(&key, new_build(call)?);
             let placed = timeout_at(deadline, begin).await.map_err(|_| HttpRefusal::out_of_time("register build"))?;
             let has_time = call.since().elapsed() + 2 * DISCARD_POLL < self.config.route_wait;
             if has_time && matches!(placed, Err(ProvisionError::Discarding)) {
@@ -97,6 +110,26 @@ impl Shared {
             call.about(entry.key());
             return Ok((entry.key().clone(), entry));
         }
+    }
+
+    /// Registers the successor of a build of this project. Returns `None` if there is no such build to renew.
+    async fn renew(
+        &self,
+        call: &mut Call,
+        project: &Project,
+        previous: &BuildId,
+    ) -> Result<Option<Registration>, HttpRefusal> {
+        let (deadline, build) = (call.since() + self.config.route_wait, new_build(call)?);
+        let renewal = async {
+            let key = self.ensure(project).await?;
+            let placed = self.place_renewal(&key, build, previous).await;
+            placed.map_err(|error| HttpRefusal::provisioning("renew build", error))
+        };
+        let entry = timeout_at(deadline, renewal).await.map_err(|_| HttpRefusal::out_of_time("renew build"))??;
+        if let Some(entry) = &entry {
+            call.about(entry.key());
+        }
+        Ok(entry)
     }
 
     /// Makes the project exist, if the caller may have it.
@@ -125,7 +158,7 @@ impl Shared {
     async fn prewarm(&self, call: &mut Call, request: Request) -> Result<HttpAnswer, HttpRefusal> {
         // For unreviewed code this is the fork, so the call neither affects nor reveals the
         // project.
-        let project = self.admit(call, request).await?;
+        let (project, _) = self.admit(call, request).await?;
         call.wants(&project);
         let deadline = call.since() + self.config.route_wait;
         let prewarmed = async {
@@ -158,12 +191,13 @@ impl Shared {
     /// Who may have a daemon, and which: identify → rate → method → decode →
     /// bind → validate. The shared tokens and an open API trust what the body
     /// declares; an identity that names its repository replaces it here.
-    async fn admit(&self, call: &mut Call, request: Request) -> Result<Project, HttpRefusal> {
+    async fn admit(&self, call: &mut Call, request: Request) -> Result<(Project, RouteOptions), HttpRefusal> {
         let identity = self.identify(call, request.headers()).await.map_err(HttpRefusal::from)?;
-        let fields = self.fields(request, &Caller::of(&identity, call.client())).await?;
+        let mut fields = self.fields(request, &Caller::of(&identity, call.client())).await?;
+        let options = request::route_options(&mut fields)?;
         let (project, ignored) = request::project(fields, identity.verified().map(|who| &**who))?;
         call.ignores(ignored);
-        Ok(project?)
+        Ok((project?, options))
     }
 
     /// Identifies the caller, and notes it for the audit log.
@@ -259,6 +293,12 @@ impl Shared {
         let read_by = request.extensions().get::<Arrival>().map(|arrival| arrival.read_by);
         Ok(Fields::read(request.into_body(), read_by).await?)
     }
+}
+
+/// A new build id for the caller.
+fn new_build(call: &Call) -> Result<BuildId, HttpRefusal> {
+    let build = BuildId::random().map_err(|error| HttpRefusal::internal(format!("generate a build id: {error}")))?;
+    Ok(build.drawn_for(call.caller()))
 }
 
 /// Without an identity, only an entry that was really there proves the right.

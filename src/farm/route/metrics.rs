@@ -161,7 +161,7 @@ impl Metrics {
 
     /// Begins to measure one route. Counts an error unless `succeed` is called.
     pub(super) fn route(&self) -> RouteTimer {
-        RouteTimer { metrics: self.clone(), started: Instant::now(), outcome: Outcome::Error }
+        RouteTimer { metrics: self.clone(), started: Instant::now(), outcome: Outcome::Error, is_counted: true }
     }
 
     /// Counts one cold start until dropped, and measures it.
@@ -176,6 +176,7 @@ pub(super) struct RouteTimer {
     metrics: Metrics,
     started: Instant,
     outcome: Outcome,
+    is_counted: bool,
 }
 
 impl RouteTimer {
@@ -183,10 +184,18 @@ impl RouteTimer {
     pub(super) fn succeed(mut self, outcome: Outcome) {
         self.outcome = outcome;
     }
+
+    /// The call renews a route, which was counted when it began.
+    pub(super) fn skip(&mut self) {
+        self.is_counted = false;
+    }
 }
 
 impl Drop for RouteTimer {
     fn drop(&mut self) {
+        if !self.is_counted {
+            return;
+        }
         self.metrics.0.routes.get_or_create(&self.outcome.labels()).inc();
         self.metrics.0.route_seconds.observe(self.started.elapsed().as_secs_f64());
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::body::Body;
 use bko_farm_core::identity::Verified;
 use bko_farm_core::key::{KeyError, Project};
+use bko_farm_core::provisioner::BuildId;
 use futures::StreamExt;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
@@ -202,6 +203,24 @@ pub(super) fn project(
             .map(|project| Project { pull_request: who.pull_request, ids: who.ids.clone(), ..project }),
     };
     Ok((project.map_err(BadRequest::Key), fields.unknown()))
+}
+
+/// What a body asks of its route, besides the project.
+#[derive(Debug)]
+pub(super) struct RouteOptions {
+    /// The build that this route replaces.
+    pub(super) renews: Option<BuildId>,
+    /// The client will not export to the cold cache.
+    pub(super) skip_export: bool,
+}
+
+/// Takes the options of a route out of its fields.
+pub(super) fn route_options(fields: &mut Fields) -> Result<RouteOptions, BadRequest> {
+    let renews = match fields.text("renews")?.as_str() {
+        "" => None,
+        id => Some(BuildId::parse(id).map_err(|_| BadRequest::Parameter { name: "renews", want: "a buildId" })?),
+    };
+    Ok(RouteOptions { renews, skip_export: fields.flag("skipExport")? })
 }
 
 /// What `/complete` asks for.

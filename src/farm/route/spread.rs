@@ -72,6 +72,25 @@ impl Shared {
         }
         begin(key.clone(), Limit::MaxInflight).await
     }
+
+    /// Registers a build as the successor of `previous`, on the project's daemon or the clone that has that one.
+    pub(super) async fn place_renewal(
+        &self,
+        key: &ProjectKey,
+        build: BuildId,
+        previous: &BuildId,
+    ) -> Result<Option<Registration>, ProvisionError> {
+        let mut daemons = vec![key.clone()];
+        daemons.extend(self.provisioner.clones(key).into_iter().map(|clone| clone.key));
+        for daemon in daemons {
+            let (provisioner, releases) = (Arc::clone(&self.provisioner), self.releases.clone());
+            let entry = Registration::renew(provisioner, daemon, build.clone(), previous.clone(), releases).await?;
+            if entry.is_some() {
+                return Ok(entry);
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// Releases a build. With its id it is found under the key of its project or of any clone.

@@ -28,6 +28,7 @@ async fn a_command_keeps_its_route_while_a_renewal_has_to_wait() {
     farm.memory.mend(Step::Begin);
     exec.runs_until(farm.memory.until(|seen| !seen.projects[KEY].inflight.contains(&held[0]))).await;
     assert_ne!(farm.inflight(), 0, "the old route was released without a new one");
+    assert_ne!(farm.memory.seen().renewals, 0, "the renewal did not name the route that it replaces");
 
     drop(exec.child.stdin.take());
     let (code, printed) = exec.ends().await;

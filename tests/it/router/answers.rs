@@ -223,6 +223,22 @@ async fn metrics_tell_warm_cold_untrusted_and_error() {
     }
 }
 
+#[tokio::test]
+async fn a_renewal_counts_as_a_route_only_if_its_build_is_not_in_flight() {
+    let memory = Arc::new(Memory::ready());
+    let mut registry = Registry::default();
+    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry));
+    let first = post(&router, "/route", SHOP).await.json();
+    for (id, status) in [(first["buildId"].as_str().unwrap(), 200), ("0123456789abcdef", 200), ("x", 400)] {
+        let body = format!(r#"{{"repo":"https://github.com/acme/shop","arch":"amd64","renews":"{id}"}}"#);
+        assert_eq!(post(&router, "/route", &body).await.status, status, "{id}");
+    }
+    assert_eq!((memory.seen().renewals, memory.inflight(SHOP_KEY)), (1, Some(3)));
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+    assert!(text.lines().any(|line| line == "buildkit_operator_route_duration_seconds_count 2"), "{text}");
+}
+
 /// What was logged, as JSON lines.
 #[derive(Clone, Default)]
 pub(crate) struct Log(Arc<Mutex<Vec<u8>>>);

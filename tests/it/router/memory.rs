@@ -35,6 +35,8 @@ pub(crate) struct Effects {
     pub(crate) calls: BTreeMap<Step, usize>,
     /// Entries ever written.
     pub(crate) persisted: usize,
+    /// Entries that were written as renewals.
+    pub(crate) renewals: usize,
     /// Steps that go no further for now.
     held: Vec<Step>,
 }
@@ -207,6 +209,15 @@ impl Provisioner for Memory {
             Ok(())
         });
         write.await.unwrap()
+    }
+
+    async fn renew(&self, key: &ProjectKey, build: &BuildId, previous: &BuildId) -> Result<bool, ProvisionError> {
+        let is_held = self.seen().projects[key.as_str()].inflight.contains(&previous.digest());
+        if is_held {
+            self.begin(key, build).await?;
+            self.seen.send_modify(|seen| seen.renewals += 1);
+        }
+        Ok(is_held)
     }
 
     async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError> {

@@ -69,6 +69,11 @@ fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String
     Some(match error {
         BuildError::Refused { source, .. } => return hints::hint(source, shown),
         BuildError::NotInTime { source: Some(source), .. } => match source {
+            ApiError::Refused { text, .. } if text.contains("cache is being deleted") => {
+                "the project's cache is being reset, which waits for its running builds: build again when they have \
+                 finished, or allow more time with --route-wait"
+                    .into()
+            }
             ApiError::Refused { .. } if local.is_some() => format!(
                 "allow more time with --route-wait; `bko-install logs KEY{state}` prints the daemon's log, and \
                      `bko-install ps --all{state}` lists the keys"
@@ -138,6 +143,15 @@ mod tests {
         let (local, cluster) = (hint(&late, Shown::Token, Some(&info())), hint(&late, Shown::Token, None));
         assert!(local.unwrap().contains("`bko-install logs KEY --state-dir '/my farm'`"));
         assert!(cluster.unwrap().contains("kubectl"));
+    }
+
+    #[test]
+    fn a_build_that_waited_for_a_reset_is_told_what_to_do() {
+        let said = bko_farm_core::provisioner::ProvisionError::Discarding.to_string();
+        let source = Some(refused(StatusCode::SERVICE_UNAVAILABLE, &said));
+        let late = BuildError::NotInTime { what: "x".into(), waited: std::time::Duration::ZERO, source };
+        let hint = hint(&late, Shown::Token, None).unwrap();
+        assert!(hint.contains("is being reset") && hint.contains("--route-wait"), "{hint}");
     }
 
     #[test]

@@ -12,6 +12,7 @@ use futures::future::join_all;
 
 use super::Build;
 use super::release::{HASTY_RELEASE, RELEASE};
+use super::route::Exports;
 use super::route_keys::RouteKeys;
 use crate::api::Routed;
 use crate::builder::{self, Builder, Node, Unsupported};
@@ -105,7 +106,7 @@ impl Lease {
     async fn create_builder(&self, narrator: &ProgressPrinter) -> Result<Vec<Node>, BuildError> {
         let build = &self.build;
         let Builder::Buildx(program) = &build.builder else { return Err(Unsupported::Load.into()) };
-        let nodes = build.prepare(&self.routes, self.requests, narrator).await?;
+        let nodes = build.prepare(&self.routes, self.requests, Exports::Never, narrator).await?;
         for create in builder::create_loading(program, Self::BUILDER, &nodes, &build.certificates.paths) {
             execute::quietly(&create, &build.surroundings).await.map_err(BuildError::Execute)?;
         }

@@ -9,7 +9,7 @@ use futures::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Build, route_keys};
-use crate::api::{ApiError, RouteRequest, Routed};
+use crate::api::{ApiError, RouteOptions, RouteRequest, Routed};
 use crate::builder::Node;
 use crate::certificates::Certificates;
 use crate::clock::now;
@@ -24,19 +24,31 @@ use crate::token::Shown;
 const WARMING: Duration = Duration::from_secs(5);
 /// A route that takes longer waits for its daemon.
 const COLD: Duration = Duration::from_secs(2);
+/// How long a build that has timed out waits to learn whether a reset is the reason.
+const RESET_LOOKUP: Duration = Duration::from_secs(1);
 /// Pause after a call that we cut off.
 const SOON: Duration = Duration::from_secs(1);
 
+/// Whether the builds of a route can export to the cold cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Exports {
+    IfGranted,
+    Never,
+}
+
 impl Build {
-    /// Routes every architecture, and checks that the daemons accept our connection.
+    /// Routes every architecture, and checks that the daemons accept our connection. A route that is in `routes`
+    /// already is renewed.
     pub(super) async fn prepare(
         &self,
         routes: &Mutex<Vec<Routed>>,
         repeated: u32,
+        exports: Exports,
         narrator: &ProgressPrinter,
     ) -> Result<Vec<Node>, BuildError> {
         let all = self.requests.iter().enumerate().map(|(index, request)| async move {
-            let routed = self.route(request, narrator).await?;
+            let options = RouteOptions { renews: held_build(routes, index), skip_export: exports == Exports::Never };
+            let routed = Routed { index, ..self.route(request, &options, narrator).await? };
             // Record the route now, so that it is released even if another architecture fails.
             bko_runtime::lock(routes).push(routed.clone());
             let own = self.certificate_of(&routed, &route_keys::name(repeated, index))?;
@@ -85,20 +97,43 @@ impl Build {
         protected
     }
 
-    async fn route(&self, request: &RouteRequest, narrator: &ProgressPrinter) -> Result<Routed, BuildError> {
+    async fn route(
+        &self,
+        request: &RouteRequest,
+        options: &RouteOptions,
+        narrator: &ProgressPrinter,
+    ) -> Result<Routed, BuildError> {
         let begun = now();
-        if self.wait_warm {
+        if self.wait_warm && options.renews.is_empty() {
             self.warm(request, begun, narrator).await?;
         }
-        let mut asked = pin!(self.ask(request, begun, narrator, async || Some(self.api.route(request).await)));
+        let mut asked = pin!(self.ask(request, begun, narrator, async || Some(self.api.route(request, options).await)));
         let routed = tokio::select! {
             biased;
             routed = &mut asked => routed,
             () = self.name_page_meanwhile(request, narrator), if !self.wait_warm => asked.await,
-        }?;
+        };
+        if matches!(routed, Err(BuildError::NotInTime { source: None, .. })) {
+            self.report_reset(request, narrator).await;
+        }
+        let routed = routed?;
         check_key(request, &routed, self.api.token.vouches(), narrator);
         routed.dashboard_url.iter().for_each(|page| narrator.add_page(page));
         Ok(routed)
+    }
+
+    /// Says if a reset is under way. The server holds a route during one, so a short wait ends without its answer.
+    async fn report_reset(&self, request: &RouteRequest, narrator: &ProgressPrinter) {
+        let RouteRequest { repo, name, target, arch, untrusted } = request;
+        let Ok(project) = Project::new(repo, name, target, arch, *untrusted) else { return };
+        let path = format!("/projects/{}", project.key());
+        let shown = timeout(RESET_LOOKUP, self.api.get::<serde_json::Value>(&path)).await;
+        if matches!(shown, Ok(Ok(detail)) if detail["discard"]["reason"] == "Requested") {
+            narrator.warn(
+                "the project's cache is being reset, which waits for its running builds: build again when they have \
+                 finished",
+            );
+        }
     }
 
     /// Names the project's page. With an identity the server chooses the project, so then it names the overview.
@@ -175,6 +210,12 @@ impl Build {
             }
         }
     }
+}
+
+/// The id of the latest build that was routed for a request, or an empty string.
+fn held_build(routes: &Mutex<Vec<Routed>>, index: usize) -> String {
+    let routes = bko_runtime::lock(routes);
+    routes.iter().rfind(|routed| routed.index == index).map(|routed| routed.build_id.clone()).unwrap_or_default()
 }
 
 fn describe(request: &RouteRequest) -> String {

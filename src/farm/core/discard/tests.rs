@@ -127,3 +127,18 @@ fn copies_are_recognised_and_a_fork_with_its_volume_delays_nothing() {
     assert_eq!(request_patch(&clone, Cache, at(1)).0.scope, Project);
     assert_eq!(placeholder(&key).unwrap().spec.key, key.as_str());
 }
+
+#[test]
+fn a_reset_admits_renewals_until_the_maximum_build_time_after_its_request() {
+    let renew = |id: &str, previous: &str| Operation::Renew { id: id.to_owned(), previous: previous.to_owned() };
+    let mut held = project("p1", &[10], Some(10));
+    change(&mut held, Change::Request(Cache), 100);
+    let reset = pending(&held).unwrap().clone();
+    assert_eq!(run(&mut held, renew("x", "unknown"), 200), Outcome::Nothing);
+    assert_eq!(run(&mut held, renew("a", "id10"), 4000), Outcome::Done);
+    assert_eq!(run(&mut held, renew("b", "a"), 7300), Outcome::Done);
+    assert_eq!(change(&mut held, Change::Commit(reset.clone()), 7300), Outcome::StillWanted);
+    assert_eq!(run(&mut held, renew("c", "b"), 7301), Outcome::Nothing);
+    assert_eq!(change(&mut held, Change::Commit(reset), 7301), Outcome::Done);
+    assert_eq!(run(&mut held, renew("c", "b"), 7299), Outcome::Nothing, "committed, whatever the clock says");
+}

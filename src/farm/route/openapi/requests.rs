@@ -19,6 +19,13 @@ pub(super) struct ProjectRequest {
     arch: RequestedArch,
     /// The build comes from code that nobody has reviewed: it gets a daemon of its own.
     untrusted: Option<bool>,
+    /// The `buildId` of a route that this one replaces. If that build is in flight on this project, a reset that waits
+    /// admits the call, and it counts as no new route. No effect on `/prewarm`.
+    #[schema(pattern = "^([0-9A-Fa-f]{16})?$")]
+    renews: Option<String>,
+    /// The client will not export to the cold cache, so the export is left to another build. No effect on `/prewarm`.
+    #[serde(rename = "skipExport")]
+    skip_export: Option<bool>,
 }
 
 /// Architecture to build natively; `x86_64` is `amd64`, `aarch64` is `arm64`.

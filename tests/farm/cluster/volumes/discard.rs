@@ -65,7 +65,9 @@ async fn prune_and_remove(cluster: &Cluster) -> Result<()> {
     let (poisoned, fork) = (format!("snap-{KEY}-1"), format!("fork{KEY}"));
     snapshot(&snapshots, &poisoned).await?;
     rig.create(KEY, json!({"repo": REPO, "tier": "hot", "restoreFromSnapshot": poisoned})).await?;
+    let (_, held) = rig.server.post("/route", &json!({"repo": REPO, "arch": "amd64", "skipExport": true})).await?;
     let running = rig.server.route(REPO).await?;
+    ensure!(held["cache"]["skipExport"] == true && running["cache"]["skipExport"] != true, "the export grant is lost");
     rig.project(KEY, "its snapshot", |project| project["status"]["lastSnapshot"] == poisoned).await?;
     let (_, untrusted) = rig.server.post("/route", &json!({"repo": REPO, "arch": "amd64", "untrusted": true})).await?;
     rig.server.complete(&untrusted).await?;
@@ -75,6 +77,11 @@ async fn prune_and_remove(cluster: &Cluster) -> Result<()> {
 
     let prune = Request::make(&rig, KEY, DiscardScope::Cache).await?;
     prune.reaches(&rig, Progress::Waiting("running builds".to_owned())).await?;
+    let renewal = json!({"repo": REPO, "arch": "amd64", "skipExport": true, "renews": held["buildId"]});
+    let (status, renewed) = rig.server.post("/route", &renewal).await?;
+    ensure!(status == 200, "a renewal was refused while the reset waited: {renewed}");
+    rig.server.complete(&held).await?;
+    rig.server.complete(&renewed).await?;
     let drained = async {
         rig.project(&fork, "the fork's end", Value::is_null).await?;
         let builds = rig.projects.get(KEY).await?.status_or_default().inflight_builds;

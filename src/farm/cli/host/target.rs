@@ -21,12 +21,13 @@ use crate::ops::remote::Remote;
 /// The end of the long help of `logs` and `stop`.
 pub(super) const HELP: &str = "Acts on the farm on this host, even while that is down. With --cluster, or if this host \
     has no state folder, it acts on the farm of the console that you are signed in to, otherwise on that of the \
-    kubeconfig. --kubeconfig, --context and --namespace choose the kubeconfig.";
+    kubeconfig. --namespace chooses the kubeconfig. So do --kubeconfig and --context, which need --cluster if this \
+    host has a state folder.";
 
 /// The end of the long help of `rm` and `prune`.
 pub(super) const DELETING_HELP: &str = "Acts on the farm on this host, unless you name a cluster. --cluster chooses \
-    the console that you are signed in to, otherwise the kubeconfig. --kubeconfig, --context and --namespace choose \
-    the kubeconfig.\n\nThe cache's snapshots and its copy in the cold cache are deleted too, and in a cluster also \
+    the console that you are signed in to, otherwise the kubeconfig. --namespace chooses the kubeconfig. So do \
+    --kubeconfig and --context, which need --cluster if this host has a state folder.\n\nThe cache's snapshots and its copy in the cold cache are deleted too, and in a cluster also \
     its clones and forks. On this host, prune without keys keeps the snapshots and the cold cache.";
 
 /// The flags that choose a farm.
@@ -64,12 +65,17 @@ enum Choice {
 }
 
 impl TargetArgs {
-    /// Finds the farm, and names it to the user unless it is the one on this host.
+    /// Finds the farm, and names it to the user unless the flags leave no doubt that it is the one on this host.
     pub(super) async fn find(&self, effect: Effect, global: &Global) -> Result<Target, Failure> {
         let names_kubeconfig = global.kubeconfig.is_some() || global.context.is_some();
         let has_state = layout(&self.state).is_ok_and(|layout| layout.root().try_exists().unwrap_or(true));
         let client = match self.choose(names_kubeconfig, has_state, effect)? {
-            Choice::Host => return layout(&self.state).map(Target::Host).map_err(or_cluster),
+            Choice::Host => {
+                if names_kubeconfig && self.state.named().is_none() {
+                    report::message(global, "using the farm on this host; for the one of the kubeconfig, add --cluster");
+                }
+                return layout(&self.state).map(Target::Host).map_err(or_cluster);
+            }
             Choice::Kubeconfig => connect(global).await?,
             Choice::ConsoleOrKubeconfig => match bko_api_client::find()? {
                 Some(console) => {
@@ -106,7 +112,8 @@ impl TargetArgs {
             }
             return Ok(Choice::Host);
         }
-        Ok(if names_kubeconfig || self.namespace.is_some() {
+        // A script for one host may pass the same global flags to every command.
+        Ok(if (names_kubeconfig && (self.cluster || !has_state)) || self.namespace.is_some() {
             Choice::Kubeconfig
         } else if self.cluster || (effect == Effect::Keeps && !has_state) {
             Choice::ConsoleOrKubeconfig
@@ -164,6 +171,14 @@ mod tests {
     fn other_commands_go_to_a_cluster_if_this_host_has_never_had_a_farm() {
         let choose = |has_state| flags("", false, None).choose(false, has_state, Effect::Keeps).unwrap();
         assert_eq!([choose(true), choose(false)], [Choice::Host, Choice::ConsoleOrKubeconfig]);
+    }
+
+    #[test]
+    fn a_kubeconfig_alone_does_not_take_a_command_away_from_the_farm_on_this_host() {
+        for effect in [Effect::Keeps, Effect::Deletes] {
+            let choose = |has_state| flags("", false, None).choose(true, has_state, effect).unwrap();
+            assert_eq!([choose(true), choose(false)], [Choice::Host, Choice::Kubeconfig]);
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ use kube_core::Resource;
 use sha2::{Digest, Sha256};
 
 use crate::cached::CachedService;
-use crate::discard;
+use crate::discard::state as discard_state;
 use crate::names::GROUP;
 use crate::settings::{CacheKind, Settings};
 use crate::validate::Valid;
@@ -180,7 +180,7 @@ fn cache_claim(project: &Valid<'_>) -> PersistentVolumeClaim {
                 requests: Some(BTreeMap::from([("storage".to_owned(), size)])),
                 ..VolumeResourceRequirements::default()
             }),
-            data_source: discard::source(project.project).cloned().map(snapshot_source),
+            data_source: discard_state::source(project.project).cloned().map(snapshot_source),
             ..PersistentVolumeClaimSpec::default()
         }),
         status: None,

@@ -13,7 +13,7 @@ use kube_core::{Resource, ResourceExt};
 
 use crate::api::{BuildProject, BuildProjectSpec, S3CachePolicy, Tier};
 use crate::build::PROJECT_KEY;
-use crate::discard;
+use crate::discard::state::blocks_builds;
 use crate::key::ProjectKey;
 pub use crate::key::clone::{can_have_clones, order, split};
 use crate::lifecycle::{self, Want};
@@ -86,7 +86,7 @@ pub fn plan(
     live: Option<&BuildProject>,
     wanted: bool,
 ) -> Option<BuildProject> {
-    let Some(live) = live else { return (wanted && !discard::blocks_builds(project)).then(|| new(project, key)) };
+    let Some(live) = live else { return (wanted && !blocks_builds(project)).then(|| new(project, key)) };
     let mut next = live.clone();
     if wanted && serves(live, project) {
         follow(&mut next, project);
@@ -140,7 +140,7 @@ pub struct Load {
 
 /// Whether a clone whose daemon is ready may get new builds of a project that has `fanout` clones.
 pub fn takes_builds(clone: &BuildProject, project: &BuildProject, fanout: u32) -> bool {
-    order(&clone.spec.key).1 <= fanout && serves(clone, project) && !discard::blocks_builds(clone)
+    order(&clone.spec.key).1 <= fanout && serves(clone, project) && !blocks_builds(clone)
 }
 
 /// The clone for the next build of a saturated project with `own` builds in flight: the least loaded

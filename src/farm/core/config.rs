@@ -225,7 +225,7 @@ impl FromStr for FarmConfig {
     /// A value that the text leaves out has its default.
     fn from_str(text: &str) -> Result<Self, ParseConfig> {
         let config = Self::read(text, Unknown::Refuse)?;
-        crate::expiry::max_total(&config.expiry.max_total)
+        crate::expiry::policy::max_total(&config.expiry.max_total)
             .map_err(|problem| ParseConfig::Invalid { name: "expiry.maxTotal".to_owned(), problem })?;
         Ok(config)
     }

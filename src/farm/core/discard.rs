@@ -5,6 +5,7 @@
 //! expiry refuses none before it is committed, because any use withdraws it.
 
 pub mod copies;
+pub(crate) mod state;
 
 use std::time::Duration;
 
@@ -21,9 +22,8 @@ use crate::lifecycle::{self, Want};
 use crate::settings::Settings;
 use crate::status_ops::Outcome;
 use crate::volume;
-
-/// Annotation with the `since` of the last discard that emptied the cache. `restoreFromSnapshot` no longer applies.
-pub const EMPTIED: &str = "buildkit-operator.socialgouv.github.io/emptied";
+use state::created;
+pub use state::{EMPTIED, blocks_builds, emptied, pending, source};
 
 /// One change to `status.discard`. The controller's changes name the discard that they were decided for.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,31 +60,6 @@ pub enum Progress {
     /// The request is gone without having finished. An expiry was withdrawn, or a server or a CRD of an older version
     /// dropped the field.
     Dropped,
-}
-
-/// The discard that is under way.
-pub fn pending(project: &BuildProject) -> Option<&Discard> {
-    project.status.as_ref()?.discard.as_ref()
-}
-
-/// Whether new builds have to wait for a discard.
-pub fn blocks_builds(project: &BuildProject) -> bool {
-    pending(project).is_some_and(|discard| discard.committed || discard.is_reset())
-}
-
-/// The `since` of the last discard that emptied this project's cache.
-pub fn emptied(project: &BuildProject) -> Option<Timestamp> {
-    project.annotations().get(EMPTIED)?.parse().ok()
-}
-
-/// The snapshot from which the project's volume is made, unless its cache was emptied since the project was created.
-pub fn source(project: &BuildProject) -> Option<&String> {
-    let is_emptied = emptied(project).is_some_and(|emptied| Some(emptied) >= created(project));
-    project.spec.restore_from_snapshot.as_ref().filter(|_| !is_emptied)
-}
-
-fn created(project: &BuildProject) -> Option<Timestamp> {
-    project.metadata.creation_timestamp.as_ref().map(|time| time.0)
 }
 
 /// The reset that `prune` or `rm` requests, and the merge patch of the status that requests it. The API server refuses
@@ -161,7 +136,13 @@ pub(crate) fn apply(project: &mut BuildProject, change: &Change, settings: &Sett
     let status = project.status.get_or_insert_default();
     status.discard = next;
     match change {
-        Change::Commit(_) if !status.gate.closed => status.gate = Gate { closed: true, epoch: status.gate.epoch + 1 },
+        Change::Commit(_) => {
+            // The rest of the idle time would start the daemon again, on a new volume that nobody has asked for.
+            (status.stopped_after, status.wake_until) = (status.last_build_time.clone(), None);
+            if !status.gate.closed {
+                status.gate = Gate { closed: true, epoch: status.gate.epoch + 1 };
+            }
+        }
         Change::Finish(_) => {
             status.last_snapshot.clear();
             (status.cache, status.cache_bytes) = (None, None);

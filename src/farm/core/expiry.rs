@@ -3,7 +3,7 @@
 //! In: all projects, the claims of their namespace, the time. Out: a [`Plan`]. No IO. [`Tracker`] decides when the
 //! leader acts on a plan.
 
-mod policy;
+pub(crate) mod policy;
 mod tracker;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,7 +119,7 @@ pub fn decide(projects: &[&BuildProject], claims: &[&CachedClaim], settings: &Se
     decide_with(projects, claims, settings, settings.expiry.unused_for, now)
 }
 
-/// The same, with `max_age` in the place of the policy's.
+/// Decides which caches expire, with `max_age` in place of the policy's `unused_for`.
 fn decide_with(
     projects: &[&BuildProject],
     claims: &[&CachedClaim],

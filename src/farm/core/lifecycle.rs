@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube_core::ResourceExt;
 
 use crate::api::{BuildProject, BuildProjectStatus, InflightEntry, Tier};
-use crate::discard;
+use crate::discard::state::blocks_builds;
 use crate::key::clone::split;
 use crate::settings::Settings;
 
@@ -103,7 +103,7 @@ pub fn want(project: &BuildProject, settings: &Settings, now: Timestamp) -> Want
     let default = BuildProjectStatus::default();
     let status = project.status.as_ref().unwrap_or(&default);
     // Such a daemon is kept only by its builds.
-    let retiring = is_retiring(project) || discard::blocks_builds(project);
+    let retiring = is_retiring(project) || blocks_builds(project);
     if project.spec.tier == Tier::Hot && !retiring {
         return Want::Hot;
     }

@@ -10,7 +10,7 @@ use crate::api::SecurityProfile;
 pub use crate::config::CacheKind;
 use crate::config::{AutoGrow, CertsLayout, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
 use crate::defaults::ProjectDefaults;
-use crate::expiry::Policy;
+use crate::expiry::policy::Policy;
 use crate::scheduling::Scheduling;
 
 /// The default of [`Settings::host_min_uptime`].

@@ -458,4 +458,4 @@ others: >-
   ResourceQuota RoleBinding RollingUpdate RunContainerError RuntimeClass RuntimeDefault ScalingActive SchemaDatasetFacet
   ServiceAccount StartError StartPeriod StatefulSet StorageClass StoreSecret SuccessfulAttachVolume TriggeredScaleUp
   UpdateBucket UpdateClusterLayout VerifiedOrigin VolumeReachable VolumeResizing VolumeSnapshot VolumeSnapshotClass
-  JobTypeJobFacet WorkingDir WorkloadReady
+  BuildProjects JobTypeJobFacet OverLimit VolumeSnapshots WorkingDir WorkloadReady

@@ -142,7 +142,7 @@ mod tests {
         };
         let (local, cluster) = (hint(&late, Shown::Token, Some(&info())), hint(&late, Shown::Token, None));
         assert!(local.unwrap().contains("`bko-install logs KEY --state-dir '/my farm'`"));
-        assert!(cluster.unwrap().contains("kubectl"));
+        assert!(cluster.unwrap().contains("bko-install ps --all"));
     }
 
     #[test]

@@ -142,3 +142,16 @@ fn a_reset_admits_renewals_until_the_maximum_build_time_after_its_request() {
     assert_eq!(change(&mut held, Change::Commit(reset), 7301), Outcome::Done);
     assert_eq!(run(&mut held, renew("c", "b"), 7299), Outcome::Nothing, "committed, whatever the clock says");
 }
+
+#[test]
+fn a_recently_used_project_stays_at_zero_after_a_reset_until_it_is_used() {
+    let (mut recent, settings) = (project("p1", &[], Some(10)), Settings::default());
+    change(&mut recent, Change::Request(Cache), 20);
+    let reset = pending(&recent).unwrap().clone();
+    assert_eq!(change(&mut recent, Change::Commit(reset.clone()), 21), Outcome::Done);
+    assert_eq!(change(&mut recent, Change::Finish(reset), 22), Outcome::Done);
+    assert_eq!(lifecycle::want(&recent, &settings, at(23)), Want::Zero);
+    assert_eq!(last_use(&recent), Some(at(10)));
+    run(&mut recent, Operation::Touch, 24);
+    assert_eq!(lifecycle::want(&recent, &settings, at(25)), Want::Recent);
+}

@@ -217,6 +217,7 @@ fn a_secret_with_two_uses_and_a_size_that_is_a_slip_are_refused() {
         ("daemon.memorySettleSeconds=0", "from 1 to 3600"),
         ("daemon.volumeWaitSeconds=0", "from 1 to 3600"),
         ("expiry.unusedFor=6m", "m means minutes"),
+        ("expiry.grace=0s", "set it to 5m or more"),
         ("expiry.maxTotal=500", "expected a size"),
         ("cache.sizeGi=65537", "from 1 to 65536"),
         ("autoGrow.maxGi=65537", "from 1 to 65536"),

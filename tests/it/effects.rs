@@ -148,6 +148,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("cloud", ..) => json!("gke"),
         ("expiry.unusedFor", ..) => json!("30d"),
         ("expiry.maxTotal", ..) => json!("2Ti"),
+        ("expiry.grace", ..) => json!("2h"),
         ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),
         ("gateway.service.nodePort", ..) => json!(30_001),

@@ -23,7 +23,7 @@ pub(crate) async fn config(client: &Client, namespace: &str) -> Result<FarmConfi
     let text = map.and_then(|map| map.data?.remove(FILE)).ok_or_else(|| {
         failed(format!("no build farm found: {name} does not exist or has no key \"{FILE}\"")).hint(
             "install a farm with `bko-install cluster init`; if the operator has another namespace, pass it with \
-             --namespace",
+             --operator-namespace",
         )
     })?;
     Ok(FarmConfig::installed(&text).with_context(|| format!("{name} does not contain a valid configuration"))?)

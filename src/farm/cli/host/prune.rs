@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::discard::{self, ReasonArgs};
 use super::target::{DELETING_HELP, Effect, Target, TargetArgs};
+use crate::cli::expiry::age;
 use crate::cli::print;
 use crate::host::control::Pruned;
 use crate::host::layout::Layout;
@@ -28,9 +29,10 @@ use crate::ops::remote::Remote;
 pub struct PruneArgs {
     /// Keys of the projects to prune, even if recently used or exempt [default: all that were not used for
     /// --unused-for]
+    #[arg(value_parser = super::project_key)]
     keys: Vec<ProjectKey>,
     /// Prune only projects that have not been used for this long
-    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = age)]
     unused_for: Duration,
     /// List the unused projects that would be pruned, and change nothing
     #[arg(long, conflicts_with = "keys")]

@@ -43,14 +43,16 @@ async fn preview(cluster: &Cluster, namespace: &str) -> anyhow::Result<()> {
     maps.create(&PostParams::default(), &serde_json::from_value(map)?).await?;
     let expiry = async |flags: &[&str]| {
         let mut command = Command::new(executable::executable()?);
-        command.args(["expiry", "--namespace", namespace, "--kubeconfig"]).arg(cluster.kubeconfig()).args(flags);
+        command.args(["expiry", "--operator-namespace", namespace]).args(flags);
+        command.arg("--kubeconfig").arg(cluster.kubeconfig());
         process::output(command).await
     };
-    let table = expiry(&[]).await?;
+    let table = expiry(&["--cluster", "--namespace", namespace]).await?;
     ensure!(table.contains("0 of 2 caches would be deleted") && table.contains("keep: exempt"), "{table}");
     let found: Value = serde_json::from_str(&expiry(&["--max-total=50Gi", "--json"]).await?)?;
     ensure!(found["caches"][1]["key"] == "p2" && found["caches"][1]["verdict"] == "overLimit", "{found}");
     ensure!(found["excessBytes"] == 10_u64 << 30 && found["unmatchedExemptions"] == json!(["acme/typo"]), "{found}");
+    ensure!(found["emptied"][0]["key"] == "p1" && found["emptied"][0]["cause"] == "expiry", "{found}");
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use clap::{Args, ValueEnum};
 use super::access::base_url;
 use super::host;
 use crate::host::args::StateArgs;
-use crate::ops::credentials::{Handover, Request, of_cluster, of_host};
+use crate::ops::credentials::{Handover, Request, node_port, of_cluster, of_host};
 
 /// Print what a CI system needs: address, token, certificate.
 #[derive(Debug, Args)]
@@ -138,5 +138,19 @@ async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Fai
         return of_host(&info, &request);
     }
     let what = "no build farm found: none is running on this host, and no cluster is reachable";
-    of_cluster(&host::cluster_instead(global, what, "").await?, &request).await
+    let client = host::cluster_instead(global, what, "").await?;
+    let handover = of_cluster(&client, &request).await?;
+    if args.gateway_port.is_none()
+        && let Some(printed) = handover.credentials.gateway_port
+        && let Some(port) = node_port(&client, &request.operator_namespace).await
+        && port != printed
+    {
+        let advice = format!(
+            "the gateway has the node port {port}; unless you forward port {printed} to the gateway, run this command \
+             with --gateway-port {port}, and set BUILDKIT_OPERATOR_GATEWAY_IP to the address of a node \
+             (`kubectl get nodes -o wide`)"
+        );
+        report::message(global, &advice);
+    }
+    Ok(handover)
 }

@@ -5,6 +5,7 @@ use bko_base::error::failed;
 use bko_core::certificate::{LiveCertificate, LiveSecret, SecretData};
 use bko_engine::cli::exit::Failure;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Service;
 use serde::Serialize;
 
 use super::{certs, host, installed, secrets, token};
@@ -90,6 +91,17 @@ pub async fn of_cluster(client: &kube::Client, request: &Request) -> Result<Hand
     Ok(Handover { credentials: assemble(found, &secret.data)?, unread: installed.unread, forward })
 }
 
+/// The gateway's node port, if its Service is a NodePort. This is only advice, so a Service that cannot be read has none.
+pub(crate) async fn node_port(client: &kube::Client, namespace: &str) -> Option<u16> {
+    let services = kube::Api::<Service>::namespaced(client.clone(), namespace);
+    node_port_of(services.get(GATEWAY_SERVICE).await.ok()?)
+}
+
+fn node_port_of(service: Service) -> Option<u16> {
+    let spec = service.spec.filter(|spec| spec.type_.as_deref() == Some("NodePort"))?;
+    u16::try_from(spec.ports?.first()?.node_port?).ok()
+}
+
 /// The credentials of a farm on this host, from its state folder.
 pub fn of_host(info: &Info, request: &Request) -> Result<Handover, Failure> {
     let path = format!("\"{}\"", info.certificates.display());
@@ -164,4 +176,20 @@ fn valid(data: &SecretData, path: &str, hint: &str) -> Result<LiveCertificate, F
         return Ok(certificate);
     }
     Err(failed(format!("the certificate in {path} expired on {}", certificate.not_after)).hint(hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_service_of_the_type_node_port_is_reached_at_its_node_port() {
+        for (kind, want) in [("NodePort", Some(30264)), ("LoadBalancer", None)] {
+            let spec = json!({"type": kind, "ports": [{"port": 1234, "nodePort": 30264}]});
+            let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {}, "spec": spec});
+            assert_eq!(node_port_of(bko_base::json::from_value(&service).unwrap()), want, "{kind}");
+        }
+    }
 }

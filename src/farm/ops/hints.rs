@@ -46,6 +46,7 @@ pub(crate) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
                      skips the default; check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it"
             ),
             (HttpError::Connect { address, .. }, _) if address.contains(".localhost:") => FORWARD.into(),
+            (HttpError::Connect { .. }, _) => UNREACHABLE.into(),
             _ => "check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it".into(),
         },
         ApiError::Token(TokenError::Refused { .. } | TokenError::NoToken) => {
@@ -57,9 +58,14 @@ pub(crate) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
     })
 }
 
+/// The hint for another machine that accepts no connection.
+const UNREACHABLE: &str = "check BUILDKIT_OPERATOR_BUILDD_URL, and the gateway's address (DNS or \
+    BUILDKIT_OPERATOR_GATEWAY_IP) and port; for a node port, run `bko-install credentials --gateway-port PORT`";
+
 /// The hint for a name below `.localhost` at which nobody listens.
 const FORWARD: &str = "that name refers to this machine: start the port forward that `bko-install credentials` prints, or check \
-     BUILDKIT_OPERATOR_BUILDD_URL";
+     BUILDKIT_OPERATOR_BUILDD_URL; for a node port, run that command with --gateway-port, and set \
+     BUILDKIT_OPERATOR_GATEWAY_IP to a node's address";
 
 /// Whether `HOST:PORT` is a loopback address.
 fn is_loopback(address: &str) -> bool {
@@ -156,6 +162,9 @@ mod tests {
         assert!(hint("127.0.0.1:8080").contains("--api-listen 127.0.0.1:8080"));
         assert!(hint("api.buildkit.localhost:1234").contains("port forward"));
         assert!(hint("192.0.2.7:8080").starts_with("check BUILDKIT_OPERATOR_BUILDD_URL"));
+        for address in ["192.0.2.7:1234", "api.buildkit.localhost:1234"] {
+            assert!(hint(address).contains("--gateway-port") && hint(address).contains("GATEWAY_IP"), "{address}");
+        }
     }
 
     #[test]

@@ -36,7 +36,9 @@ pub(crate) async fn credentials_are_what_is_installed_and_a_rotation_keeps_the_o
     assert_eq!(handed["token"], first.as_str());
     assert_eq!((&handed["gatewayHost"], &handed["gatewayPort"]), (&json!("builds.example.org"), &json!(4321)));
     assert!(handed["expires"].as_str().is_some_and(|text| text.parse::<Timestamp>().is_ok()), "{}", run.out);
-    assert_eq!(handed["url"].as_str().is_some_and(|url| url.contains(".svc")), !run.err.is_empty(), "{}", run.err);
+    let warns = run.err.contains("warning");
+    assert_eq!(handed["url"].as_str().is_some_and(|url| url.contains(".svc")), warns, "{}", run.err);
+    assert!(run.err.contains("the gateway has the node port"), "{}", run.err);
 
     // Whatever is read of a Secret is shown to nobody else.
     for args in [&["token", "rotate"][..], &["token", "rotate", "--drop-previous"]] {

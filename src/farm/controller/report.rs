@@ -68,7 +68,7 @@ impl Controller {
     }
 
     /// Notes the size of the cache in the status, where it outlasts the daemon.
-    async fn note_cache_size(&self, key: &str) -> Result<(), ReconcileError> {
+    pub(super) async fn note_cache_size(&self, key: &str) -> Result<(), ReconcileError> {
         let Some(size) = self.figures.of(key).and_then(|told| told.cache_size) else { return Ok(()) };
         let bytes = size.bytes.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
         self.writer.submit(key, Operation::CacheMeasured(bytes), STATUS_BUDGET).await?;

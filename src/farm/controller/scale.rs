@@ -106,10 +106,10 @@ impl Controller {
             }
             return Ok(self.deferred(key, &why));
         }
-        // Save the latest builds first: the daemon's history is unavailable at zero.
+        // Save the latest builds and the cache's size first: the daemon cannot be asked at zero.
         if !forced {
             self.figures.look(key).await;
-            self.note_builds(key).await?;
+            tokio::try_join!(self.note_builds(key), self.note_cache_size(key))?;
         }
         if self.writer.submit(key, Operation::CloseGate(closing), STATUS_BUDGET).await? == Outcome::StillWanted {
             return Ok(Scaled::to(1));

@@ -83,6 +83,7 @@ pub fn summary(known: Known<'_>, endpoint: String, settings: &Settings, now: Tim
         kept_by: kept_by(want).filter(|_| phase != Phase::Idle),
         idle_at: idle_at(project, &status, want, settings, now),
         cache: told.and_then(|told| told.cache).or_else(|| status.cache.map(room)),
+        cache_bytes: status.cache_bytes.and_then(|bytes| u64::try_from(bytes).ok()),
         discard: status.discard.as_ref().map(discarding),
         ids: tenancy::pinned(&project.metadata),
     }

@@ -326,6 +326,7 @@ impl Memory {
             discard: None,
             idle_at: None,
             cache: None,
+            cache_bytes: None,
             ids: project.ids,
         }
     }

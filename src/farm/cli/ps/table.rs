@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bko_base::elapsed;
 use bko_base::printable::{self, clip};
+use bko_base::quantity::size;
 use bko_base::table::{self, Shrink};
 use bko_farm_core::clones;
 use bko_farm_core::provisioner::project::{ActiveBuild, FinishedBuild, KeptBy, Phase, Summary};
@@ -89,7 +90,7 @@ fn row(project: &Summary, now: Timestamp, wide: bool) -> Vec<Cell> {
     if wide {
         row.push(plain(last.map_or_else(none, |build| format!("{} ago", span(build.completed, now)))));
     }
-    row.push(plain(project.cache.map_or_else(none, |room| bytes(room.bytes_used, room.bytes_total))));
+    row.push(plain(cache(project)));
     row.push(plain(zero_in(project, now)));
     row
 }
@@ -253,6 +254,12 @@ pub(super) fn took(ms: u64) -> String {
     elapsed::precise(Duration::from_millis(ms))
 }
 
+/// The cache's own size where it is known, because the disk's figures include other data if the disk is shared.
+fn cache(project: &Summary) -> String {
+    let disk = || project.cache.map_or_else(none, |room| bytes(room.bytes_used, room.bytes_total));
+    project.cache_bytes.map_or_else(disk, |own| size(own).replace(' ', ""))
+}
+
 fn bytes(used: u64, total: u64) -> String {
     format!("{}/{}Gi", gib(used), gib(total))
 }
@@ -297,6 +304,7 @@ pub(crate) mod tests {
             kept_by: None,
             idle_at: None,
             cache: None,
+            cache_bytes: None,
             discard: None,
             ids: None,
         }
@@ -368,6 +376,14 @@ pub(crate) mod tests {
         }
         assert_eq!(coloured, plain);
         assert!(!plain.contains('\x1b'), "nothing of a project reaches the terminal as a command");
+    }
+
+    #[test]
+    fn a_measured_cache_is_shown_in_place_of_its_disk() {
+        let mut project = farm().remove(0);
+        assert_eq!(cache(&project), "12/60Gi");
+        project.cache_bytes = Some(512);
+        assert_eq!(cache(&project), "512B");
     }
 
     #[test]

@@ -142,6 +142,9 @@ pub struct Summary {
     /// Room on the cache volume; absent until a build has ended there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<CacheRoom>,
+    /// The size of the cache itself in a cluster, without other data on the same disk; absent until it is measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache_bytes: Option<u64>,
     /// The deletion of its cache, while that is under way in a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discard: Option<Discarding>,

@@ -40,8 +40,7 @@ impl Ledger {
         let status = project.status.as_ref().unwrap_or(&none);
         let summary = summary(Known { project, ready: false, told: None }, String::new(), settings, now);
         let message = condition::find(&status.conditions, READY).map(|ready| ready.message.clone());
-        let cache_bytes = status.cache_bytes.and_then(|bytes| u64::try_from(bytes).ok());
-        let row = Project { message, cache_bytes, ..Project::from(&summary) };
+        let row = Project { message, ..Project::from(&summary) };
         let new = Entry { row: Project::default(), ticket: None, routes: Routes::new(now), since: self.version + 1 };
         let entry = self.projects.entry(key.clone()).or_insert(new);
         if entry.row != row || entry.ticket != status.queue {

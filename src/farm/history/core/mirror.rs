@@ -48,7 +48,7 @@ pub struct Project {
     pub cache_bytes: Option<u64>,
 }
 
-/// Without `message`, `position` and `cache_bytes`, which a summary lacks.
+/// Without `message` and `position`, which a summary lacks.
 impl From<&Summary> for Project {
     fn from(summary: &Summary) -> Self {
         Self {
@@ -67,7 +67,7 @@ impl From<&Summary> for Project {
             in_flight: u32::try_from(summary.in_flight.count).unwrap_or(u32::MAX),
             cache_used: summary.cache.map(|room| room.bytes_used),
             cache_size: summary.cache.map(|room| room.bytes_total),
-            cache_bytes: None,
+            cache_bytes: summary.cache_bytes,
         }
     }
 }

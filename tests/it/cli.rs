@@ -226,6 +226,7 @@ fn older_spellings_of_the_same_are_taken() {
     }
     assert!(!parses(&["credentials", "--format", "env", "--output", "json"]));
     assert!(!parses(&["credentials", "--format", "env", "--json"]));
+    assert!(parses(&["ps", "--cluster", "--json"]) && parses(&["usage", "--cluster", "--json"]));
 }
 
 #[test]

@@ -9,9 +9,11 @@ mod rm;
 mod stop;
 mod target;
 
+use bko_base::error::usage;
 use bko_engine::cli::connect::connect;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, linux};
+use bko_farm_core::key::ProjectKey;
 
 use crate::host::args::StateArgs;
 use crate::host::control::Info;
@@ -69,6 +71,27 @@ pub(super) async fn preferred(state: &StateArgs, global: &Global) -> Result<Opti
     if elsewhere { Ok(None) } else { running(state).await }
 }
 
+/// Like [`preferred`], for a command that has the flag `--cluster`, which skips the farm on this host.
+pub(super) async fn unless_cluster(
+    cluster: bool,
+    state: &StateArgs,
+    global: &Global,
+) -> Result<Option<(Layout, Info)>, Failure> {
+    if cluster { refuse_state_folder(state).map(|()| None) } else { preferred(state, global).await }
+}
+
+/// Refuses a state folder on a command line that names a cluster.
+fn refuse_state_folder(state: &StateArgs) -> Result<(), Failure> {
+    let Some(folder) = state.named() else { return Ok(()) };
+    let error = format!("both a cluster and the state folder {folder:?} of this host are named");
+    Err(usage(error).hint("for the cluster, leave out --state-dir and unset BKO_STATE_DIR"))
+}
+
+/// Parses a project key on the command line.
+fn project_key(given: &str) -> Result<ProjectKey, String> {
+    given.parse::<ProjectKey>().map_err(|error| format!("{error}; `bko-install ps --all` lists the keys"))
+}
+
 /// Connects to the cluster when no farm runs here. A failure begins with `what`, and its hint offers `other_way` too.
 pub(super) async fn cluster_instead(
     global: &Global,
@@ -81,4 +104,15 @@ pub(super) async fn cluster_instead(
         let hint = format!("start a farm on {host} with `bko-install up`; {other_way}or, for one in a cluster, {hint}");
         Failure { code, error, hint: Some(hint) }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repository_in_place_of_a_key_points_to_the_list_of_keys() {
+        assert!(project_key("github.com/acme/shop").unwrap_err().contains("`bko-install ps --all`"));
+        assert_eq!(project_key("p41bd34a2227aca39").unwrap().as_str(), "p41bd34a2227aca39");
+    }
 }

@@ -40,7 +40,9 @@ const UNSEEN: u16 = u16::MAX;
          the kubeconfig. The cluster knows which builds were routed and which finished; only the routing API \
          reports which are running, and at which step.\n\nCACHED is the number of cached steps in the last build, \
          out of all its steps. For a build whose details were not recorded, these are BuildKit's own counts, which \
-         include reading the Dockerfile and every export."
+         include reading the Dockerfile and every export.\n\nIn a cluster, CACHE is the size of the cache. Until that is \
+         measured, it is the used and total space of the cache's disk, such as 0.2/17Gi, which includes other data if \
+         the disk is shared."
 )]
 #[command(mut_arg("output", |it| it.alias("format").long_help(
     "How to print results; with --watch, json is one line for each change\n\n--format means the same, and its `table` is text."
@@ -63,6 +65,9 @@ pub struct PsArgs {
     /// A farm on this host.
     #[command(flatten)]
     state: StateArgs,
+    /// Skip the farm on this host, and query the routing API if its address is given, otherwise the cluster
+    #[arg(long, help_heading = "Access")]
+    cluster: bool,
     /// Namespace of the daemons, when querying the cluster
     #[arg(long, value_name = "NAMESPACE", default_value = BUILDS_NAMESPACE, value_parser = dns_label, help_heading = "Access")]
     namespace: String,
@@ -103,14 +108,17 @@ async fn source(args: &PsArgs, global: &Global) -> Result<Source, Failure> {
     if let Some(base) = args.access.base()? {
         return Ok(Source::Remote(Box::new(args.access.api(base)?)));
     }
-    if let Some((layout, info)) = host::preferred(&args.state, global).await? {
+    if let Some((layout, info)) = host::unless_cluster(args.cluster, &args.state, global).await? {
         if let Some(warning) = disk::warning(layout.root(), &info.state_flag()) {
             report::complain(&format!("warning: {warning}"));
         }
         return Ok(Source::Host(layout));
     }
-    let what =
-        "no build farm found: none is running on this host, no routing API address is set, and no cluster is reachable";
+    let what = if args.cluster {
+        "no build farm found: no routing API address is set, and no cluster is reachable"
+    } else {
+        "no build farm found: none is running on this host, no routing API address is set, and no cluster is reachable"
+    };
     let other_way = "for a remote farm, set BUILDKIT_OPERATOR_BUILDD_URL to its routing API; ";
     Ok(Source::Cluster(host::cluster_instead(global, what, other_way).await?, args.namespace.clone()))
 }

@@ -41,7 +41,7 @@ pub struct UsageArgs {
     /// Last month to show; by default, the current month
     #[arg(long, value_name = "YYYY-MM")]
     until: Option<Month>,
-    /// Show only this repository, by its name or its URL
+    /// Show only this repository, by its full name, such as github.com/acme/shop, or its URL
     #[arg(long, value_name = "REPO")]
     repo: Option<String>,
     /// Print CSV, for a spreadsheet
@@ -53,6 +53,9 @@ pub struct UsageArgs {
     /// A farm on this host.
     #[command(flatten)]
     state: StateArgs,
+    /// Skip the farm on this host, and query the console if you are signed in, otherwise the cluster
+    #[arg(long)]
+    cluster: bool,
     /// Namespace of the operator, when querying the cluster
     #[arg(long, value_name = "NAMESPACE", default_value = OPERATOR_NAMESPACE, value_parser = dns_label)]
     namespace: String,
@@ -70,7 +73,7 @@ pub fn run(args: &UsageArgs, global: &Global) -> Result<(), Failure> {
         return report::print(&printable::json(&serde_json::to_string_pretty(&found)?));
     }
     report::print(&if args.csv { usage_csv(&found) } else { table::table(&found) })?;
-    for note in table::notes(&found) {
+    for note in table::notes(&found).into_iter().chain(table::repo_note(&found, args.repo.as_deref())) {
         report::message(global, &format!("note: {note}"));
     }
     Ok(())
@@ -89,19 +92,23 @@ fn query(args: &UsageArgs) -> Result<UsageQuery, Failure> {
 
 async fn ask(args: &UsageArgs, global: &Global) -> Result<Usage, Failure> {
     let query = query(args)?;
-    if let Some((layout, _)) = host::preferred(&args.state, global).await? {
+    if let Some((layout, _)) = host::unless_cluster(args.cluster, &args.state, global).await? {
         return ops::usage(&layout, &query).await;
     }
     let names_cluster = global.kubeconfig.is_some() || global.context.is_some();
     if !names_cluster && let Some(console) = bko_api_client::find()? {
         return console.get(&["farm", "usage"]).query(&query).send().await;
     }
-    let what = "no build farm found: none is running on this host, no console is used, and no cluster is reachable";
+    let what = if args.cluster {
+        "no build farm found: no console is used, and no cluster is reachable"
+    } else {
+        "no build farm found: none is running on this host, no console is used, and no cluster is reachable"
+    };
     let client = host::cluster_instead(global, what, "sign in to a console with `bko-install login URL`; ").await?;
     let insight = reach_in(&client, &args.namespace).await?.ok_or_else(|| {
         failed(format!("no pod with the build history is ready in namespace {:?}", args.namespace)).hint(
-            "the history needs the console and insight.enabled=true, and `bko-install cluster status` shows its \
-             state; if the operator has another namespace, pass it with --namespace",
+            "`bko-install cluster init --set insight.enabled=true` installs the history, and \
+             `bko-install cluster status` shows its state; if the operator has another namespace, pass it with --namespace",
         )
     })?;
     insight.usage(query).await?.map_err(bko_api_client::failure)

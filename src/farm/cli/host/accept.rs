@@ -20,7 +20,7 @@ use crate::ops::host as ops;
 ])]
 pub struct AcceptArgs {
     /// Key of the project, as shown in the build's error; may be repeated
-    #[arg(required = true)]
+    #[arg(required = true, value_parser = super::project_key)]
     keys: Vec<ProjectKey>,
     /// How to print.
     #[command(flatten)]

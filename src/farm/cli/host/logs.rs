@@ -30,6 +30,7 @@ const RECONNECT_INTERVAL: Duration = Duration::from_secs(2);
 ])]
 pub struct LogsArgs {
     /// Key of the project
+    #[arg(value_parser = super::project_key)]
     key: ProjectKey,
     /// Keep printing new output, also after the daemon has stopped and started again
     #[arg(long, short)]

@@ -23,7 +23,7 @@ use crate::ops::host as ops;
 ])]
 pub struct RmArgs {
     /// Key of the project; may be repeated
-    #[arg(required = true)]
+    #[arg(required = true, value_parser = super::project_key)]
     keys: Vec<ProjectKey>,
     /// Also cancel the project's running builds; only on this host
     #[arg(long)]

@@ -28,6 +28,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 ])]
 pub struct StopArgs {
     /// Key of the project
+    #[arg(value_parser = super::project_key)]
     key: ProjectKey,
     /// Also cancel the project's running builds; only on this host
     #[arg(long)]

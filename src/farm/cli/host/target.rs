@@ -3,7 +3,6 @@
 //! A project has the same key in every farm. So a farm on this host that is down never hands a command on to a cluster,
 //! and a command that deletes goes to a cluster only if its command line says so.
 
-use bko_base::error::usage;
 use bko_base::names::dns_label;
 use bko_engine::cli::connect::connect;
 use bko_engine::cli::exit::Failure;
@@ -12,7 +11,7 @@ use bko_farm_core::names::BUILDS_NAMESPACE;
 use clap::Args;
 use kube::config::Kubeconfig;
 
-use super::{cluster_instead, layout};
+use super::{cluster_instead, layout, refuse_state_folder};
 use crate::host::args::StateArgs;
 use crate::host::layout::Layout;
 use crate::ops::host as ops;
@@ -72,7 +71,10 @@ impl TargetArgs {
         let client = match self.choose(names_kubeconfig, has_state, effect)? {
             Choice::Host => {
                 if names_kubeconfig && self.state.named().is_none() {
-                    report::message(global, "using the farm on this host; for the one of the kubeconfig, add --cluster");
+                    report::message(
+                        global,
+                        "using the farm on this host; for the one of the kubeconfig, add --cluster",
+                    );
                 }
                 return layout(&self.state).map(Target::Host).map_err(or_cluster);
             }
@@ -105,11 +107,10 @@ impl TargetArgs {
     }
 
     fn choose(&self, names_kubeconfig: bool, has_state: bool, effect: Effect) -> Result<Choice, Failure> {
-        if let Some(folder) = self.state.named() {
-            if self.cluster || self.namespace.is_some() {
-                let error = format!("both a cluster and the state folder {folder:?} of this host are named");
-                return Err(usage(error).hint("for the cluster, leave out --state-dir and unset BKO_STATE_DIR"));
-            }
+        if self.cluster || self.namespace.is_some() {
+            refuse_state_folder(&self.state)?;
+        }
+        if self.state.named().is_some() {
             return Ok(Choice::Host);
         }
         // A script for one host may pass the same global flags to every command.

@@ -80,6 +80,14 @@ pub(super) fn notes(usage: &Usage) -> Vec<String> {
     notes
 }
 
+/// Advice for a `--repo` that matched nothing and seems to lack its host.
+pub(super) fn repo_note(usage: &Usage, repo: Option<&str>) -> Option<String> {
+    let lacks_host = !repo?.split('/').next()?.contains(['.', ':']);
+    let note = "--repo needs the repository's full name with its host, such as github.com/acme/shop; \
+        `bko-install usage` without --repo lists the names";
+    (usage.rows.is_empty() && lacks_host).then(|| note.to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -120,6 +128,15 @@ mod tests {
         assert_eq!(notes.len(), 4, "{notes:?}");
         assert!(notes[0].contains("before 2026-02-10") && notes[1].contains("lack 1 of"), "{notes:?}");
         assert!(notes[3].contains("lack 2 of the caches"), "{notes:?}");
+    }
+
+    #[test]
+    fn a_name_without_a_host_that_matches_nothing_gets_advice() {
+        let (empty, found) = (usage_of("2026-02-01", &[]), usage_of("2026-02-01", &[row("2026-02")]));
+        assert!(repo_note(&empty, Some("acme/shop")).unwrap().contains("github.com/acme/shop"));
+        assert_eq!(repo_note(&empty, Some("github.com/acme/shop")), None);
+        assert_eq!(repo_note(&empty, None), None);
+        assert_eq!(repo_note(&found, Some("acme/shop")), None);
     }
 
     #[test]

@@ -18,10 +18,10 @@ mod data;
 mod delivery;
 #[path = "../apps/cluster/export.rs"]
 mod export;
+mod farm;
 #[path = "../apps/cluster/fixture.rs"]
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod fixture;
-mod farm;
 mod generated;
 mod inspection;
 mod installation;

@@ -51,7 +51,7 @@ fn an_emptied_project_is_listed_with_its_cause_until_it_has_a_volume() {
     let projects = [("p1", later), ("p2", earlier), ("p3", later)].map(|(key, time)| {
         let metadata = json!({"name": key, "annotations": {discard::EMPTIED: time, RESET: earlier}});
         let spec = json!({"key": key, "repo": "github.com/acme/app", "arch": "amd64"});
-        serde_json::from_value::<BuildProject>(json!({"metadata": metadata, "spec": spec})).unwrap()
+        bko_base::json::from_value::<BuildProject>(&json!({"metadata": metadata, "spec": spec})).unwrap()
     });
     let mut found = preview(vec![cache("p3", Verdict::Keep)], true);
     found.emptied = emptied(&projects, &found.plan);

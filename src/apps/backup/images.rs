@@ -63,7 +63,7 @@ fn needed(project: &ProjectState) -> Vec<(String, &str)> {
     let mut needed = Vec::new();
     for release in [status.live_release, status.latest_release].into_iter().filter_map(|it| project.release(it)) {
         let name = format!("the image of v{}", release.number);
-        needed.extend(release.images().iter().map(|image| (name.clone(), image.reference.as_str())));
+        needed.extend(release.images().into_iter().map(|image| (name.clone(), image.reference.as_str())));
     }
     let built = project.build(status.latest_build).and_then(|build| build.status.as_ref()?.image.as_ref());
     let pinned = status.image.as_ref().map(|pinned| &pinned.image);

@@ -310,7 +310,7 @@ mod tests {
             let cloud = server(json!({"providerID": "aws:///eu-west-1a/i-1"})).unwrap();
             Resize::between(&app, Some(&live), &new).unwrap().check(cloud)
         };
-        let volumes = [Mount { name: "files".into(), path: "/data".into() }];
+        let volumes = [Mount { name: "files".into(), path: "/data".into(), ..Mount::default() }];
         assert!(check(&volumes, 1).unwrap_err().contains("scale the process to 0"));
         assert_eq!([check(&volumes, 0), check(&[], 1)], [Ok(None), Ok(None)]);
         assert!(!server(json!({"providerID": "k3s://one"})).unwrap().may_grow);

@@ -113,7 +113,7 @@ fn cause<'a>(release: &'a ReleaseSpec, process: &Process, path: &'a str) -> Opti
     (is_foreign && !is_in_command).then_some(Cause::AppMoved)
 }
 
-fn explain(app: &str, Mount { name, path }: &Mount, cause: Cause<'_>) -> String {
+fn explain(app: &str, Mount { name, path, .. }: &Mount, cause: Cause<'_>) -> String {
     let (user, temporary) = (root::USER, root::HOME);
     match cause {
         Cause::RootReplaced => format!(

@@ -101,7 +101,9 @@ impl State {
         }
         let releases = &mut self.projects[at].ledger.releases;
         let is_reused = releases.insert(number, spec.clone()).is_some();
-        let content = |spec: &ReleaseSpec| (spec.images().to_vec(), spec.processes.clone(), spec.bindings.clone());
+        let content = |spec: &ReleaseSpec| {
+            (Vec::from_iter(spec.images().into_iter().cloned()), spec.processes.clone(), spec.bindings.clone())
+        };
         // A rollback has today's credentials, and an add-on that was made again has others.
         let credentials = |spec: &ReleaseSpec| spec.basis.bindings.split_once('/').map(|(_, hash)| hash.to_owned());
         let is_exact = spec.rollback_to.and_then(|to| releases.get(&to)).is_some_and(|old| {

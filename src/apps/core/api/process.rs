@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DURATION, is_default};
+use super::{DURATION, MountedFile, PublicPort, Site, is_default};
 
 /// The condition of an App that says whether its processes with `autoscale` follow their load.
 pub const AUTOSCALING: &str = "Autoscaling";
@@ -64,6 +64,39 @@ pub struct Process {
     /// Scales `web` to zero without requests, behind the edge.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sleep: Option<Sleep>,
+    /// An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// Its own variables. `${NAME}` and `${NAME:-default}` are variables of the app, and `$$` is `$`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
+    /// As whom it runs: `root`, `UID`, `UID:GID` or a name that its image knows. Default: the image's user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The folder that it starts in. Default: the image's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub working_dir: Option<String>,
+    /// Files that it finds in its instances.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<MountedFile>,
+    /// The size of `/dev/shm`, such as `256Mi`. It counts toward the memory of an instance. Default: `64Mi`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_memory: Option<String>,
+    /// Further host names by which the project's other processes reach it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_names: Vec<String>,
+    /// Process types that must be ready, or have finished if they run `once`, before it starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
+    /// Whether it runs to its end once, and again whenever it changes, instead of always.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub once: bool,
+    /// Its public hosts by name, beside the app's own host, which leads to `web`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sites: BTreeMap<String, Site>,
+    /// Its public TCP and UDP ports. Each needs an administrator's grant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub public_ports: Vec<PublicPort>,
 }
 
 /// What a process speaks on its port.
@@ -150,6 +183,15 @@ pub struct Mount {
     pub name: String,
     /// Where it appears.
     pub path: String,
+    /// A folder of the volume that appears there instead of the whole volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sub_path: Option<String>,
+    /// Whether the process cannot write to it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub read_only: bool,
+    /// Whether an empty volume first gets the files that the image has at `path`. Default: `true` with an own `image`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fill: Option<bool>,
 }
 
 /// When a process sleeps.

@@ -8,7 +8,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Binding, DefaultEnv, Image, Process, Rollout, RunAs, annotation, is_default};
+use super::{Binding, DefaultEnv, Image, Process, ResolvedProcess, Rollout, RunAs, annotation, is_default};
 
 /// What runs. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -39,6 +39,9 @@ pub struct ReleaseSpec {
     /// All process types, with commands, ports and resources resolved. `replicas` is only a default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, Process>,
+    /// What is resolved for the process types that have their own image, variables, user or files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub resolved: BTreeMap<String, ResolvedProcess>,
     /// The Secret with its environment.
     pub env_secret: String,
     /// A keyed hash of that environment.
@@ -194,28 +197,46 @@ impl ReleasePhase {
     }
 }
 
-/// The ways to ask a release for an image. Each caller says which image it means, although all processes share one.
+/// The ways to ask a release for an image. Each caller says which image it means.
 #[doc(hidden)]
 impl ReleaseSpec {
     /// Every image that the release needs. Code that keeps, backs up or compares images must cover them all.
-    pub fn images(&self) -> &[Image] {
-        std::slice::from_ref(&self.image)
+    pub fn images(&self) -> Vec<&Image> {
+        let mut images = vec![&self.image];
+        for pinned in self.resolved.values().filter_map(|resolved| resolved.pinned.as_ref()) {
+            if images.iter().all(|known| known.reference != pinned.image.reference) {
+                images.push(&pinned.image);
+            }
+        }
+        images
     }
 
     /// The image that a process type runs.
-    pub fn image_of(&self, _process: &str) -> &Image {
-        self.app_image()
+    pub fn image_of(&self, process: &str) -> &Image {
+        let pinned = self.resolved.get(process).and_then(|resolved| resolved.pinned.as_ref());
+        pinned.map_or(self.app_image(), |pinned| &pinned.image)
+    }
+
+    /// As whom a process type runs.
+    pub fn run_as_of(&self, process: &str) -> Option<&RunAs> {
+        self.resolved.get(process).and_then(|resolved| resolved.run_as.as_ref()).or(self.run_as.as_ref())
+    }
+
+    /// Whether the app has no image of its own, because every process type names one.
+    pub fn has_only_process_images(&self) -> bool {
+        !self.processes.is_empty() && self.processes.values().all(|process| process.image.is_some())
     }
 
     /// The image that was built or deployed for the app, which declares its process types and settings.
     pub fn app_image(&self) -> &Image {
-        &self.images()[0]
+        &self.image
     }
 
     /// Whether two releases run the same images.
     pub fn has_images_of(&self, other: &Self) -> bool {
-        let [ours, theirs] = [self, other].map(|spec| spec.images().iter().map(|image| &image.reference));
-        ours.eq(theirs)
+        let mut processes = self.resolved.keys().chain(other.resolved.keys());
+        self.image.reference == other.image.reference
+            && processes.all(|name| self.image_of(name).reference == other.image_of(name).reference)
     }
 }
 

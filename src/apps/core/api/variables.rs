@@ -6,15 +6,24 @@ use k8s_openapi::api::core::v1::EnvVar;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::is_default;
+use super::{GeneratedFormat, GeneratedToken, is_default};
 
 /// A variable that an app needs.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigVar {
-    /// Whether it becomes a config var of 64 random hex digits when it is not set.
+    /// Whether it becomes a random config var when it is not set.
     #[serde(default, skip_serializing_if = "is_default")]
     pub generate: bool,
+    /// With `generate`: the kind of text. Default: `hex`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<GeneratedFormat>,
+    /// With `generate`: its length, from 1 to 512. Default: 64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub length: Option<u32>,
+    /// With `generate`: a signed token instead of random text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<GeneratedToken>,
     /// Whether nothing is released until it is set.
     #[serde(default, skip_serializing_if = "is_default")]
     pub required: bool,

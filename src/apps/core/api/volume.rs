@@ -53,6 +53,9 @@ pub struct VolumeRequest {
     /// With `false`, it is backed up only on request. The Volume's own `backups.enabled` comes first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backups: Option<bool>,
+    /// Whether the processes that write to it stop while a backup reads it, as a database needs it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stop_for_backup: bool,
 }
 
 /// Who may mount a volume.

@@ -220,11 +220,11 @@ impl ProcessChange {
             }
             mounts.retain(|mount| mount.name != *name);
         }
-        if let Some(Mount { name, path }) = &self.mount {
+        if let Some(Mount { name, path, .. }) = &self.mount {
             let path = text("mount.path", path)?.unwrap_or_default();
             match mounts.iter_mut().find(|mount| mount.name == *name) {
                 Some(mount) => mount.path = path,
-                None => mounts.push(Mount { name: name.clone(), path }),
+                None => mounts.push(Mount { name: name.clone(), path, ..Mount::default() }),
             }
         }
         Ok(())

@@ -317,7 +317,7 @@ impl std::str::FromStr for Config {
             return Err("watchSeconds: expected 0 to 300".into());
         }
         for name in config.globals.keys() {
-            crate::validate::variable(name).map_err(|fault| format!("globals: {fault}"))?;
+            crate::validate::variable_name::variable(name).map_err(|fault| format!("globals: {fault}"))?;
         }
         if let Some((name, _)) = config.quota.iter().find(|(_, text)| millis(text).is_none()) {
             return Err(format!("quota.{name}: expected a quantity, such as 4 or 8Gi"));

@@ -9,6 +9,7 @@ mod processes;
 mod rehearsal;
 mod types;
 mod values;
+pub(crate) mod variable_name;
 pub(crate) mod volumes;
 
 use bko_base::{dns, json, printable};
@@ -19,6 +20,9 @@ pub use processes::{RELEASE, WEB};
 pub use types::resolve;
 pub(crate) use types::{Past, is_run_by_hand};
 pub use values::{LONGEST_VARIABLE, Total, value};
+#[doc(hidden)]
+pub use variable_name::RESERVED;
+pub use variable_name::variable;
 
 use crate::api::{AppSpec, Source, Strategy};
 use crate::config::{Config, RoutingMode};
@@ -55,31 +59,7 @@ pub(crate) const DEADLINE_SECONDS: i32 = 600;
 /// After so long a release command is ended.
 pub(crate) const RELEASE_SECONDS: u32 = 1800;
 
-/// Variables that the platform sets for each process.
-#[doc(hidden)]
-pub const RESERVED: [&str; 6] =
-    ["PORT", "REVISION", "SHPYRD_PROJECT", "SHPYRD_PROCESS", "SHPYRD_RELEASE", "SHPYRD_ISSUER"];
-
-/// Checks the name of a variable.
-///
-/// # Errors
-/// It is none, or reserved. What follows a `=` is not repeated: it may be a value.
-pub fn variable(name: &str) -> Result<(), String> {
-    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte));
-    if !is_word || name.len() > 253 || name.bytes().next().is_none_or(|byte| byte.is_ascii_digit() || byte == b'.') {
-        let shown = printable::line(name.split_inclusive('=').next().unwrap_or_default(), 40);
-        return Err(format!(
-            "\"{shown}\" is not a valid variable name: use letters, digits, _ and ., and do not start with a digit"
-        ));
-    }
-    if RESERVED.contains(&name) {
-        let instead = if name == "PORT" { "; set processes.TYPE.port instead" } else { "" };
-        return Err(format!("{name} is set by the platform{instead}"));
-    }
-    Ok(())
-}
-
-/// The same for a variable of a build, whose steps run in shells.
+/// Checks the name of a variable of a build, whose steps run in shells.
 ///
 /// # Errors
 /// It is none, reserved, or has a dot.

@@ -13,6 +13,7 @@ mod deploy;
 mod domains;
 mod download;
 mod drains;
+mod entrances;
 mod exits;
 mod exposure;
 mod file;

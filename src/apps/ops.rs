@@ -42,6 +42,7 @@ mod order;
 pub(crate) mod previews;
 pub(crate) mod process;
 pub(crate) mod promote;
+pub(crate) mod public_ports;
 pub(crate) mod push;
 pub mod quota;
 pub(crate) mod rehearsals;

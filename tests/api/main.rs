@@ -16,6 +16,7 @@ mod credentials;
 mod dashboard;
 mod data;
 mod delivery;
+mod entrances;
 #[path = "../apps/cluster/export.rs"]
 mod export;
 mod farm;
@@ -79,6 +80,7 @@ fn main() -> ExitCode {
         kept::tests(),
         lifetimes::tests(),
         protections::tests(),
+        entrances::tests(),
         revocation::tests(),
         sockets::tests(),
         credentials::tests(),

@@ -29,6 +29,7 @@ mod metrics;
 mod previews;
 mod projects;
 mod promotions;
+mod public_ports;
 mod quota;
 mod rehearsals;
 mod resources;
@@ -68,6 +69,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         connection::endpoints,
         webhook::endpoints,
         quota::endpoints,
+        public_ports::endpoints,
         launcher::endpoints,
         health::endpoints,
         settings::endpoints,

@@ -109,6 +109,7 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         "build": live.and_then(|live| live.spec.build), "revision": revision, "image": image, "digest": digest,
         "processes": counts.collect::<Value>(), "url": status.url, "maintenance": info.maintenance,
         "domains": status.domains.iter().map(describe).collect::<Value>(),
+        "sites": status.sites, "ports": status.ports,
     });
     let troubles = status.domains.iter().filter_map(|one| Some(format!("{}: {}", one.host, domains::trouble(one)?)));
     let troubles = Vec::from_iter(troubles).join(&format!("\n{:11}", ""));
@@ -126,6 +127,8 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Schedules", (!schedules.is_empty()).then_some(schedules)),
         ("Hosts", (!troubles.is_empty()).then_some(troubles)),
         ("Visitors", info.maintenance.then(|| "see the maintenance page until you run `app maintenance off`".into())),
+        ("Sites", super::entrances::sites(status)),
+        ("Ports", super::entrances::ports(status)),
         ("URL", status.url.clone()),
     ]);
     (json, text)

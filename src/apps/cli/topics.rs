@@ -13,7 +13,7 @@ const TOPICS: [(&str, &[&str]); 8] = [
     ("Troubleshooting", &["ps", "logs", "metrics", "shell", "drains"]),
     ("Data", &["pg", "redis", "bucket", "volumes", "attach", "detach", "backups", "tunnel"]),
     ("Networking", &["domains", "access", "exposure", "maintenance"]),
-    ("Administration", &["quota", "allow-root", "registry"]),
+    ("Administration", &["quota", "allow-root", "grant-port", "revoke-port", "registry"]),
 ];
 
 /// The topic of a verb that [`TOPICS`] does not list, so that the help never omits a verb.

@@ -6,9 +6,9 @@ use clap::Subcommand;
 use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{
-    access, addons, config, connect, credentials, deploy, domains, drains, exposure, follow, init, inspect, kept,
-    lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases, restore_point,
-    safety, schedules, shell, store, tunnel, volumes,
+    access, addons, config, connect, credentials, deploy, domains, drains, entrances, exposure, follow, init, inspect,
+    kept, lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases,
+    restore_point, safety, schedules, shell, store, tunnel, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -248,6 +248,10 @@ pub(super) enum Verb {
         #[arg(long)]
         revoke: bool,
     },
+    /// Grant an app a public TCP or UDP port. Requires an administrator
+    GrantPort(entrances::PortArgs),
+    /// Withdraw the grant of a public port. Requires an administrator
+    RevokePort(entrances::PortArgs),
     /// Show or set the project's quota, and show its usage
     Quota(quota::QuotaArgs),
     /// Log in to the bundled registry, or clean it up
@@ -324,6 +328,8 @@ impl Verb {
             Self::Open(args) => open::run(cli, args).await,
             Self::Destroy(args) => lifecycle::destroy(cli, args).await,
             Self::AllowRoot { revoke } => lifecycle::allow_root(cli, revoke).await,
+            Self::GrantPort(args) => entrances::grant_port(cli, args).await,
+            Self::RevokePort(args) => entrances::revoke_port(cli, args).await,
             Self::Quota(args) => quota::run(cli, args).await,
             Self::Registry(verb) => store::run(cli, verb).await,
             Self::People(verb) => verb.run(&cli.invocation()).await,

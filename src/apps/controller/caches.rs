@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Review, Volume, label};
+use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Review, Site, Volume, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::reconcile::KINDS;
 use bko_apps_core::{edge, kinds, project};
@@ -39,6 +39,14 @@ struct Spec {
     domains: Vec<String>,
     access: Option<Access>,
     review: Option<Box<Review>>,
+    #[serde(default)]
+    processes: BTreeMap<String, ProcessSites>,
+}
+
+#[derive(Deserialize)]
+struct ProcessSites {
+    #[serde(default)]
+    sites: BTreeMap<String, Site>,
 }
 
 #[derive(Deserialize)]
@@ -62,6 +70,15 @@ impl Outline {
         self.spec.access.unwrap_or_default()
     }
 
+    fn sites(&self) -> impl Iterator<Item = (&String, &Site)> {
+        self.spec.processes.values().flat_map(|process| &process.sites)
+    }
+
+    /// The access of each site, by its name.
+    pub(crate) fn site_access(&self) -> BTreeMap<&str, Access> {
+        self.sites().map(|(name, site)| (name.as_str(), site.access.unwrap_or(self.access()))).collect()
+    }
+
     /// Whether it asks for previews, or its status still tells of some.
     pub(crate) fn has_previews(&self) -> bool {
         self.spec.review.as_ref().is_some_and(|review| review.enabled)
@@ -73,7 +90,8 @@ impl Outline {
     }
 
     pub(crate) fn asked(&self) -> BTreeSet<String> {
-        self.spec.domains.iter().map(|host| host.to_ascii_lowercase()).collect()
+        let of_sites = self.sites().flat_map(|(_, site)| &site.domains);
+        self.spec.domains.iter().chain(of_sites).map(|host| host.to_ascii_lowercase()).collect()
     }
 
     pub(crate) fn served(&self) -> BTreeSet<String> {
@@ -181,7 +199,8 @@ impl Caches {
     pub(crate) fn new(config: &Config, has_http_routes: bool) -> Self {
         let owned = |(api_version, kind, plural): (&'static str, &'static str, &str)| {
             let resource = kinds::resource((api_version, kind, plural));
-            (api_version, kind, Cache::new(Source { labels: Some(ours()), ..Source::new(resource) }))
+            let source = Source { labels: Some(ours()), index: Some(edge::SITE_OF_LABEL), ..Source::new(resource) };
+            (api_version, kind, Cache::new(source))
         };
         let kinds = KINDS.into_iter().filter(|(_, kind, _)| has_http_routes || *kind != "HTTPRoute");
         let trim: fn(&mut ObjectMeta) = |metadata| (metadata.managed_fields, metadata.annotations) = (None, None);
@@ -223,7 +242,10 @@ impl Caches {
     /// What it has made for an App in the edge's namespace.
     pub(crate) fn route(&self, key: &Key) -> Vec<Arc<Value>> {
         let names = [edge::route_name, edge::redirect_name, edge::challenge_name].map(|name| name(&key.name));
-        self.typed(|cache| names.iter().filter_map(|name| cache.get(edge::NAMESPACE, name)).collect())
+        self.typed(|cache| {
+            let of_web = names.iter().filter_map(|name| cache.get(edge::NAMESPACE, name));
+            of_web.chain(cache.indexed(edge::NAMESPACE, &key.name)).collect()
+        })
     }
 
     fn typed(&self, find: impl Fn(&Cache<Owned>) -> Vec<Arc<Owned>>) -> Vec<Arc<Value>> {

@@ -33,7 +33,7 @@ impl Index {
 
 #[derive(Default)]
 pub(crate) struct Hosts {
-    /// From `spec.domains`.
+    /// From `spec.domains`, and from the domains of sites.
     pub(crate) asked: Index,
     /// From the edge's routes, and from `status.domains`, which outlasts a change of the routing mode.
     pub(crate) served: Index,

@@ -40,6 +40,7 @@ mod parting;
 mod pass;
 mod previews;
 mod projects;
+mod public_ports;
 mod pull_requests;
 mod readings;
 mod reports;

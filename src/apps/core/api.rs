@@ -68,6 +68,8 @@ pub mod label {
     pub const SCRATCH: &str = "shpyrd.io/scratch";
     /// The process type. The pods of a build have none.
     pub const PROCESS: &str = "shpyrd.io/process";
+    /// On the objects in a project that lead to a site or to public ports: `site` or `ports`.
+    pub const ENTRANCE: &str = "shpyrd.io/entrance";
     /// The number of a release.
     pub const RELEASE: &str = "shpyrd.io/release";
     /// On all that a rehearsal runs: its number.

@@ -44,6 +44,10 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// Is `true` on a side route: a further Ingress of an app, which takes some requests for its hosts by a higher priority.
 /// Hosts, certificates, sign-in and sleep are those of the app's main Ingress alone.
 pub const SIDE_ROUTE_LABEL: &str = "shpyrd.io/side-route";
+/// On the objects of a site's route: the name of the site. Each site has its own Ingress, Service and EndpointSlice.
+pub const SITE_LABEL: &str = "shpyrd.io/site";
+/// On the same objects: the name of the app, by which the controller finds the routes of sites that the App has lost.
+pub const SITE_OF_LABEL: &str = "shpyrd.io/site-of";
 
 /// What the installer's file gives Traefik, as an Ingress or a Service names it.
 pub mod provided {
@@ -151,14 +155,33 @@ pub fn route_name(app: &str) -> String {
     format!("app-{}-{}", cut(app, 48), &hex::encode(Sha256::digest(app))[..10])
 }
 
+/// The same for a site of an app.
+pub(crate) fn site_route_name(app: &str, site: &str) -> String {
+    let hash = hex::encode(Sha256::digest(format!("{app}/{site}")));
+    format!("site-{}-{}", cut(&format!("{site}-{app}"), 47), &hash[..10])
+}
+
+/// The site that an object in the edge's namespace belongs to. Those of `web` have none.
+pub(crate) fn site_of(object: &Value) -> Option<&str> {
+    Live(object).label(SITE_LABEL)
+}
+
 /// The name of the side route of the hosts that are redirected.
 pub fn redirect_name(app: &str) -> String {
-    format!("redirect-{}", route_name(app))
+    redirect_of_route(&route_name(app))
+}
+
+pub(crate) fn redirect_of_route(route: &str) -> String {
+    format!("redirect-{route}")
 }
 
 /// The name of the side route of ACME challenges over HTTPS.
 pub fn challenge_name(app: &str) -> String {
-    format!("acme-{}", route_name(app))
+    challenge_of_route(&route_name(app))
+}
+
+pub(crate) fn challenge_of_route(route: &str) -> String {
+    format!("acme-{route}")
 }
 
 /// Whether an object has the [`SIDE_ROUTE_LABEL`].

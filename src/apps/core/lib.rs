@@ -18,6 +18,7 @@
 //! | `priority` | the PriorityClass of each pod |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
+//! | [`sites`], [`public_ports`] | further public hosts of an app; the TCP and UDP ports that it is granted |
 //! | [`affinity`] | the Service of each instance, for sticky sessions |
 //! | [`job`] | what the controller and a build's Job tell each other |
 //! | `no_cache` | a request to build once without the cache |
@@ -86,6 +87,7 @@ pub mod private_images;
 pub mod procfile;
 pub mod project;
 pub mod promotion;
+pub mod public_ports;
 pub mod quantity;
 pub mod queue;
 pub mod reconcile;
@@ -98,6 +100,7 @@ pub mod schedule;
 pub mod scheduler;
 pub mod scratch;
 pub mod settings_file;
+pub mod sites;
 pub mod stores;
 pub mod switches;
 pub mod validate;

@@ -16,6 +16,7 @@ mod context;
 mod default_env;
 mod desired;
 mod disk_stop;
+mod entrances;
 mod environment;
 mod exits;
 mod health_checks;
@@ -30,6 +31,7 @@ mod own_address;
 mod pass;
 mod policy_wait;
 mod priorities;
+mod public_ports;
 mod quota;
 mod rehearsal_request;
 mod rehearsals;
@@ -66,7 +68,7 @@ pub use self::masking::clean_log;
 #[doc(hidden)]
 pub use self::pass::plan_within;
 pub use self::pass::{gone, notices, plan, plan_in_queue, refused, refused_kind, wake};
-pub use self::route::{follow_instances, guard, has_access};
+pub use self::route::{follow_instances, guard, has_access, sites_have_access};
 pub use self::volumes::claim_refused;
 use crate::api::{App, Build, Git, Image, Rehearsal, Release, Volume};
 use crate::bindings::{Addon, AddonKind};
@@ -214,6 +216,8 @@ pub enum Question {
     Rehearsals,
     /// What the cluster offers to an image of the project that needs root.
     Root,
+    /// Which public ports are granted to which project, and how the edge is reached.
+    Ports,
     /// What DNS has answered so far about these hosts. They are looked up again and again while passes ask.
     Dns(Vec<String>),
     /// Whether the app is idle. Its time without requests counts only while every pass asks.
@@ -260,6 +264,8 @@ pub struct Answers {
     pub rehearsals: Option<Vec<Rehearsal>>,
     /// To [`Question::Root`].
     pub root: Option<crate::root::Offer>,
+    /// To [`Question::Ports`].
+    pub ports: Option<crate::public_ports::Offer>,
     /// To [`Question::Dns`], by host.
     pub dns: Option<BTreeMap<String, HostRecords>>,
     /// To [`Question::Traffic`].

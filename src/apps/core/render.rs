@@ -6,6 +6,7 @@
 mod awaited;
 mod build;
 mod edge;
+mod entrances;
 mod identity;
 mod network;
 mod probe;
@@ -19,6 +20,7 @@ pub(crate) use awaited::{WAIT_CONTAINER, await_policies};
 use bko_workload::parts::{selector, string_map as labels};
 pub(crate) use build::{build_job, build_resources, build_timeout};
 pub(crate) use edge::{Backend, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};
+pub(crate) use entrances::{Entrance, Reach};
 pub use identity::as_volume_owner;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;

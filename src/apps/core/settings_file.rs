@@ -19,7 +19,9 @@ use bko_base::value::did_you_mean;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub use self::apply::{added_domains, apply, assign_access, assign_exposure, check_access, check_exposure};
+pub use self::apply::{
+    added_domains, apply, assign_access, assign_exposure, check_access, check_exposure, check_sites,
+};
 pub use self::find::{File, find};
 pub use self::keys::parse;
 use crate::api::{Access, Exposure};

@@ -4,6 +4,7 @@ pub(crate) mod config_vars;
 mod connection;
 mod defaults;
 mod edge;
+mod entrances;
 mod health_host;
 mod processes;
 mod rehearsal;
@@ -109,6 +110,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     }
     bindings::check(&spec.bindings).or_else(|fault| invalid(format!("bindings: {fault}")))?;
     edge::check(spec, config)?;
+    entrances::check(spec, config)?;
     volumes::check(spec)?;
     let wrong = |field: &str, fault| Problem::new("InvalidVariable", format!("{field}: {fault}"));
     spec.env.iter().try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("env", fault))?;

@@ -27,6 +27,10 @@ pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
 pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) -> Outcome {
     let live = ctx.release(ctx.app().await?.status.and_then(|status| status.live_release)).await?;
     let app = assign(ctx, &|app| settings_file::assign_exposure(app, exposure)).await?;
+    let has_entrances = app.spec.processes.values().any(|one| !one.sites.is_empty() || !one.public_ports.is_empty());
+    if exposure == Exposure::Internal && has_entrances {
+        ctx.warn("this closes only the app's own host; its sites and granted ports stay reachable".into());
+    }
     if let Some(live) = live.filter(|live| exposure == Exposure::External && live.spec.app_image().is_internal()) {
         ctx.warn(format!(
             "the source of v{} sets \"exposure: internal\", so the app gets a route only after you deploy it \

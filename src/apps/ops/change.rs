@@ -7,7 +7,7 @@ use bko_apps_core::api::{App, annotation};
 use bko_apps_core::config::{Config, DEFAULT_SIZE, named_size};
 use bko_apps_core::settings_file::opening::Guards;
 use bko_apps_core::settings_file::source::Following;
-use bko_apps_core::{connection, validate};
+use bko_apps_core::{connection, sites, validate};
 use bko_base::value::did_you_mean;
 use bko_runtime::lock;
 use kube::ResourceExt as _;
@@ -137,7 +137,7 @@ impl Change {
         // A rollback that still waits would be answered after this, and undo it.
         marks.extend(goal.is_deploy().then_some((annotation::ROLLBACK_TO, None)));
         let is_rebuild = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::REBUILD_AT);
-        let guards = Mutex::new(Guards::default());
+        let (guards, opened) = (Mutex::new(Guards::default()), Mutex::new(Vec::new()));
         let edit = |app: &mut App| {
             *lock(&guards) = Guards::of(app);
             if let Some(following) = Following::of(app).filter(|_| is_rebuild) {
@@ -147,9 +147,13 @@ impl Change {
             app.annotations_mut().remove(annotation::SUBJECT);
             // A deploy refers to its own stamp.
             app.annotations_mut().extend(goal.stamp.clone().map(|(key, value)| (key.into(), value)));
-            edit(app)
+            let before = app.spec.clone();
+            edit(app).map(|()| *lock(&opened) = sites::opened(&before, &app.spec))
         };
         let app = write(ctx, &marks, &edit).await?;
+        for (name, access) in lock(&opened).iter() {
+            ctx.warn(format!("the site {name} of {} is opened as {}", ctx.name, access.as_str()));
+        }
         if let Some(warning) = lock(&guards).warning(&app) {
             ctx.warn(warning);
         }

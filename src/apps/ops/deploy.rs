@@ -109,6 +109,7 @@ impl Deploy {
     pub fn apply(&self, app: &mut App, config: Option<&Config>) -> Outcome {
         if let Some(Settings { place, spec }) = self.settings.as_ref().filter(|_| self.may_not_set_access) {
             settings_file::check_exposure(place, app, spec.exposure)?;
+            settings_file::check_sites(place, app, spec)?;
         }
         let (old, before) = (app.spec.source.take().unwrap_or_default(), app.spec.processes.clone());
         let names_no_path = |source: &Source| source.sub_path.is_none() && source.app_path.is_none();

@@ -133,13 +133,18 @@ pub(super) fn own_quota(namespace: &Namespace) -> Option<BTreeMap<String, String
 /// Makes the namespace with its rights and limits, or mends them.
 pub(crate) async fn furnish(ctx: &Context, config: &Config) -> Outcome {
     outlast_deletion(ctx).await?;
-    // Running this again mends a project, and takes back neither `app quota` nor `app allow-root`.
+    // Running this again mends a project, and takes back no `app quota`, `app allow-root` or `app grant-port`.
     let found = namespace(ctx).await?.unwrap_or_default();
     let quota = own_quota(&found).unwrap_or_else(|| config.quota.clone());
     let allows_root = found.labels().get(root::ENFORCE).is_some_and(|level| level == "baseline");
     for mut object in project::objects(&ctx.name, &Config { quota, ..config.clone() }) {
         if allows_root && Live(&object).kind() == Some("Namespace") {
             [root::ENFORCE, root::WARN].iter().for_each(|key| object["metadata"]["labels"][key] = json!("baseline"));
+        }
+        if Live(&object).kind() == Some("Namespace") {
+            for (key, value) in found.labels().iter().filter(|(key, _)| bko_apps_core::public_ports::is_label(key)) {
+                object["metadata"]["labels"][key] = json!(value);
+            }
         }
         apply(ctx, &object).await?;
     }

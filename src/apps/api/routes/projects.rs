@@ -1,11 +1,12 @@
 //! Projects as a whole, and what they have built and released.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
 use bko_apps_core::api::{App, Build, ProcessStatus, Release};
-use bko_apps_core::project;
+use bko_apps_core::{project, sites};
 
 use super::{Events, number, read, waits};
 use crate::api::console::{Console, context, open, signed_in};
@@ -94,7 +95,8 @@ async fn create_own(call: &Call, ctx: &Context, inherit: bool, wait: bool) -> Ou
         return Err(failure.hint("choose an unused name, and omit --inherit"));
     };
     let console = call.state::<Console>()?;
-    if previews::is_reserved(&ctx.name, &console.apps().await?) {
+    let apps = console.apps().await?;
+    if previews::is_reserved(&ctx.name, &apps) || is_host_of_site(&ctx.name, &apps) {
         return Err(claim::taken(&ctx.name));
     }
     claim::claim(ctx, person, console.max_projects).await?;
@@ -108,6 +110,11 @@ async fn create_own(call: &Call, ctx: &Context, inherit: bool, wait: bool) -> Ou
         ctx.emit(Event::Warning(failure.into_problem().error));
     }
     Ok(created)
+}
+
+/// Whether an app of this name would have the host that a site of an existing app has, or may get.
+fn is_host_of_site(name: &str, apps: &[Arc<App>]) -> bool {
+    name.split_once(sites::SEPARATOR).is_some_and(|(_, owner)| apps.iter().any(|app| project_of(app) == Some(owner)))
 }
 
 async fn info(call: Call) -> Outcome<Versioned<Info>> {

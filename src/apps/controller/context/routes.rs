@@ -58,11 +58,21 @@ impl Context {
         let config = &self.environment.settings().config;
         let needs_proof = config.routing.mode == RoutingMode::Edge && config.edge.verify_domains;
         let made = |app: &str| self.caches.apps.get(&project::namespace(app), app)?.metadata.creation_timestamp.clone();
+        let below = format!(".{}", config.routing.domain);
         hosts.retain(|host| {
+            let label = host.strip_suffix(below.as_str());
             let counts = |app: &str| !self.has_edge() || self.hands_over(&key_of(app), host);
-            self.hosts.is_taken(host, &key.name, needs_proof, counts, made)
+            // Nobody can ask for a host below the platform's domain, so asking for one blocks nobody.
+            self.hosts.is_taken(host, &key.name, needs_proof || label.is_some(), counts, made)
+                || label.is_some_and(|label| self.is_of_namesake(key, host, label))
         });
         hosts
+    }
+
+    /// Whether the host of a site is the own host of another app. A site that is already served keeps it.
+    fn is_of_namesake(&self, key: &Key, host: &str, label: &str) -> bool {
+        let is_served = [&self.hosts.served, &self.hosts.routed].iter().any(|it| it.apps(host).contains(&key.name));
+        label != key.name && !is_served && self.caches.apps.get(&project::namespace(label), label).is_some()
     }
 
     /// Whether the edge has yet to take this host over from a route in the project.
@@ -81,7 +91,8 @@ impl Context {
     }
 
     fn access_changed(&self, old: Option<&Outline>, new: Option<&Outline>) {
-        if let Some(app) = new.filter(|new| self.has_edge() && old.map(Outline::access) != Some(new.access())) {
+        let [before, after] = [old, new].map(|app| app.map(|app| (app.access(), app.site_access())));
+        if let Some(app) = new.filter(|_| self.has_edge() && before != after) {
             self.wakes.add(Key::of(&app.metadata));
         }
     }

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Pass;
-use crate::{caches, root};
+use crate::{caches, public_ports, root};
 
 const LOG_RETRIES: usize = 6;
 const LOG_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -163,6 +163,7 @@ impl Pass<'_> {
             }
             Question::Rehearsals => answers.rehearsals = Some(self.get(API_VERSION, "rehearsals").await?.items()?),
             Question::Root => answers.root = Some(root::offer(&context.requests, &self.key.namespace).await?),
+            Question::Ports => answers.ports = Some(public_ports::offer(&context.requests, &context.edge).await?),
             #[expect(clippy::disallowed_methods, reason = "a generated secret must not follow from anything stored")]
             Question::Random => {
                 let mut bytes = [0; 32];

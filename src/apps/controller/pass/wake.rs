@@ -44,7 +44,11 @@ async fn keep_route(context: Arc<Context>, key: Key) -> Next {
 
 fn lacks_access(context: &Context, key: &Key) -> bool {
     let app = context.caches.apps.get(&key.namespace, &key.name);
-    app.is_some_and(|app| !reconcile::has_access(&context.caches.route(key), app.access()))
+    app.is_some_and(|app| {
+        let (route, sites) = (context.caches.route(key), app.site_access());
+        !reconcile::has_access(&route, app.access())
+            || !reconcile::sites_have_access(&route, |site| sites.get(site).copied())
+    })
 }
 
 fn instances(context: &Context, key: &Key) -> Option<Plan> {

@@ -123,3 +123,33 @@ pub struct GeneratedToken {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claims: Option<String>,
 }
+
+/// What became of a site.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SiteStatus {
+    /// Who may open it.
+    pub access: Access,
+    /// Where it is reached. Absent while it has no route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// Why it has no route, or lacks one of its hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// What became of a public port.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PublicPortStatus {
+    /// The port, such as `1883` or `53/udp`.
+    pub port: String,
+    /// The process type that it leads to.
+    pub process: String,
+    /// Where clients connect. Absent while it is not open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// Why it is not open, and what to do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}

@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ConnectionStatus, DomainStatus, Image, InstanceExit, PreviewsStatus, RehearsalPhase, ScheduleStatus, is_default,
+    ConnectionStatus, DomainStatus, Image, InstanceExit, PreviewsStatus, PublicPortStatus, RehearsalPhase,
+    ScheduleStatus, SiteStatus, is_default,
 };
 
 /// The state of an App.
@@ -89,6 +90,12 @@ pub struct AppStatus {
     /// Its hosts behind the edge, the platform's own first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domains: Vec<DomainStatus>,
+    /// Its sites, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sites: BTreeMap<String, SiteStatus>,
+    /// Its public TCP and UDP ports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<PublicPortStatus>,
     /// By process type.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, ProcessStatus>,

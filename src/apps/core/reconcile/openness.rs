@@ -10,7 +10,7 @@ use crate::api::{Access, App, Exposure, Image};
 use crate::settings_file;
 use crate::validate::Problem;
 
-/// Whether the app has no route, by its App, by the parent of a preview, or by the source of a release that runs or
+/// Whether `web` has no route, by its App, by the parent of a preview, or by the source of a release that runs or
 /// is about to.
 pub(super) fn is_internal(pass: &Pass<'_>) -> bool {
     let coming = pass.coming_release();
@@ -78,7 +78,8 @@ fn excess(pass: &Pass<'_>, image: &Image) -> Option<String> {
 /// `app create` gives an App the installation's default. One that was made otherwise must not go live as public.
 pub(super) fn check_first(pass: &Pass<'_>) -> Result<(), Problem> {
     let (spec, default) = (&pass.app.spec, pass.config.default_access);
-    let is_first = pass.status.latest_release.is_none() && (spec.source.is_some() || spec.image.is_some());
+    let has_image = spec.image.is_some() || spec.processes.values().any(|process| process.image.is_some());
+    let is_first = pass.status.latest_release.is_none() && (spec.source.is_some() || has_image);
     if !is_first || spec.access.is_some() || default == Access::Public {
         return Ok(());
     }

@@ -172,6 +172,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     schedules::follow(pass, &workloads)?;
     objects.extend(workloads);
     objects.extend(route.former(pass));
+    objects.extend(super::entrances::keep(pass, &route)?);
     workloads::prune(pass, &objects);
     releases::prune(pass)?;
     volumes::keep(pass);

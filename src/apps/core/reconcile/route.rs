@@ -1,62 +1,63 @@
 //! The route of an app behind the edge: whether it has one, and the writes that keep it.
 //!
 //! `hosts` says which hosts it serves, with `dns` and `certificates`. `sleep` says whether it has the waking check,
-//! `backend` where it leads, and `access` keeps its sign-in.
+//! `backend` where it leads, and `access` keeps its sign-in. `sites` has the app's further routes.
 
 mod access;
 mod backend;
 mod certificates;
 mod dns;
+mod host_set;
 mod hosts;
+mod sites;
 mod sleep;
 mod web;
 
 use std::sync::Arc;
 
+use bko_base::condition;
 use bko_base::object::Live;
-use bko_base::{condition, json};
 use bko_workload::live;
 use serde_json::Value;
 
-pub use self::access::{guard, has_access};
+pub use self::access::{guard, has_access, sites_have_access};
 pub use self::backend::follow_instances;
+use self::host_set::HostSet;
+use self::hosts::Group;
+use self::sites::SiteRoute;
 use self::sleep::Sleep;
 use super::context::{Pass, Step};
 use super::workloads::{self, Dormancy};
 use super::{Plan, openness, status};
-use crate::api::{Access, Compatibility, DOMAINS_READY, DnsState, DomainStatus, annotation};
+use crate::api::{Access, DOMAINS_READY, DomainStatus, annotation};
 use crate::config::RoutingMode;
-use crate::edge::{self, CertificateRequest};
-use crate::render::{EdgeRoute, ROUTE_ANNOTATIONS};
+use crate::render::ROUTE_ANNOTATIONS;
+use crate::{edge, project};
 
 /// For how long the endpoints of `web` must be unchanged before connections are kept, in seconds. Connections that
 /// were kept before the change close meanwhile, so a new instance gets its share, and one that is not ready none.
 const STEADY: i64 = 5;
 
-/// What a pass has decided about the route. Without the edge it is empty.
+/// What a pass has decided about the routes. Without the edge it has only the sites.
 #[derive(Default)]
 pub(super) struct Route {
-    domains: Vec<DomainStatus>,
-    requests: Vec<CertificateRequest>,
-    /// Why no host is served, whatever DNS says.
+    /// Those of `web`.
+    hosts: HostSet,
+    sites: Vec<SiteRoute>,
+    /// An entry of `tls` that names no host.
+    stray: Option<DomainStatus>,
+    /// Why no host of `web` is served, whatever DNS says.
     obstacle: Option<&'static str>,
     sleep: Sleep,
 }
 
 pub(super) fn decide(pass: &mut Pass<'_>) -> Step<Route> {
-    let (spec, mut route) = (&pass.app.spec, Route::default());
+    let mut route = Route { sites: sites::all(pass), ..Route::default() };
     if pass.config.routing.mode == RoutingMode::Edge {
         route.obstacle = obstacle(pass);
-        if route.obstacle.is_none() || !spec.domains.is_empty() {
-            route.domains = hosts::judge(pass, route.obstacle.is_none())?;
-            route.requests = certificates::request(pass, &mut route.domains);
-        }
-        if let Some(why) = route.obstacle {
-            for domain in route.domains.iter_mut().filter(|domain| domain.reason.is_none()) {
-                let of_dns = domain.message.take().map(|text| format!("; {text}")).unwrap_or_default();
-                domain.message = Some(format!("the app has no route: {why}{of_dns}"));
-            }
-        }
+        route.judge_hosts(pass)?;
+    } else {
+        sites::find_taken(pass, &mut route.sites)?;
     }
     let is_stopped = crate::disk::Stop::of(&pass.app.metadata).is_some();
     let can_hold = route.is_wanted() && pass.observed.edge.owner.is_some() && !is_stopped;
@@ -82,7 +83,29 @@ pub(super) fn removal(route: &[Arc<Value>]) -> Plan {
 
 impl Route {
     fn is_wanted(&self) -> bool {
-        self.domains.iter().any(|domain| domain.served)
+        self.hosts.is_served()
+    }
+
+    fn judge_hosts(&mut self, pass: &mut Pass<'_>) -> Step {
+        let (is_routed, domains) = (self.obstacle.is_none(), pass.app.spec.domains.clone());
+        let (own, has_web) = (project::host(pass.name, pass.config), is_routed || !domains.is_empty());
+        let of_web = has_web.then_some(Group { own, domains, is_routed });
+        let groups = Vec::from_iter(of_web.into_iter().chain(self.sites.iter().filter_map(SiteRoute::group)));
+        let mut judged = hosts::judge(pass, &groups)?.into_iter();
+        if has_web {
+            let obstacle = self.obstacle.map(|why| format!("the app has no route: {why}"));
+            self.hosts = HostSet::new(pass, judged.next().unwrap_or_default(), obstacle);
+        }
+        for (site, domains) in self.sites.iter_mut().filter(|site| site.group().is_some()).zip(judged) {
+            site.hosts = HostSet::new(pass, domains, site.obstacle());
+        }
+        self.stray = certificates::stray(pass).filter(|_| !groups.is_empty());
+        Ok(())
+    }
+
+    /// What the sites need in the project.
+    pub(super) fn site_objects(&self, pass: &Pass<'_>) -> Vec<Value> {
+        self.sites.iter().flat_map(|site| site.project_objects(pass)).collect()
     }
 
     /// What sleep asks of the Deployment of `web`.
@@ -104,72 +127,62 @@ impl Route {
         if workloads::is_outdated(pass) {
             return;
         }
+        let (of_sites, of_web): (Vec<_>, Vec<_>) =
+            edge.route.iter().cloned().partition(|live| edge::site_of(live).is_some());
         if !self.is_wanted() {
-            return pass.plan.writes.extend(removal(&edge.route).writes);
+            pass.plan.writes.extend(removal(&of_web).writes);
+        } else if let Some(owner) = &edge.owner {
+            let objects = self.objects(pass, owner);
+            let mut others = replace(pass, &objects, of_web);
+            others.retain(|live| edge::is_side_route(live));
+            pass.plan.writes.extend(removal(&others).writes);
+            let revival = self.sleep.revival(pass);
+            pass.plan.writes.extend(revival);
         }
-        let Some(owner) = &edge.owner else { return };
-        let (objects, mut others) = (self.objects(pass, owner), edge.route.clone());
-        for wanted in &objects {
-            let is_it = |live: &mut Arc<Value>| live::is_same(live, wanted);
-            let live = others.extract_if(.., is_it).next().map(|live| compared(&live, wanted));
-            pass.plan.writes.extend(workloads::replacement(wanted, live.as_ref()));
+        let mut objects = Vec::new();
+        if let Some(owner) = &edge.owner {
+            objects.extend(self.sites.iter().flat_map(|site| site.edge_objects(pass, owner)));
         }
-        others.retain(|live| edge::is_side_route(live));
+        let others = replace(pass, &objects, of_sites);
         pass.plan.writes.extend(removal(&others).writes);
-        let revival = self.sleep.revival(pass);
-        pass.plan.writes.extend(revival);
     }
 
     fn objects(&self, pass: &mut Pass<'_>, owner: &str) -> Vec<Value> {
         let is_rolling = pass.status.rolling_since.is_some();
         let keeps_connections = !is_rolling && !web::is_ending(pass) && web::is_unchanged_for(pass, STEADY);
-        let mut annotations = self.sleep.annotations(pass);
-        annotations.extend(access::asker(pass.app).map(|asker| (edge::annotation::ACCESS_OF, asker)));
-        if !self.requests.is_empty() {
-            annotations.insert(edge::annotation::CERTIFICATES, json::to_value(&self.requests).to_string());
-        }
-        let records = &pass.observed.edge.certificates;
-        // Traefik reads no further than the first Secret that is missing.
-        let issued = self.requests.iter().filter(|one| records.get(&one.name).is_some_and(|it| it.not_after.is_some()));
-        let backend = backend::choose(pass, annotations.contains_key(edge::annotation::SLEEP));
-        let mut settings = pass.app.spec.edge;
-        settings.request_headers.get_or_insert(pass.app.spec.compatibility == Some(Compatibility::Heroku));
-        let route = EdgeRoute {
-            app: pass.name,
-            owner,
-            hosts: self.domains.iter().filter(|domain| domain.served).map(|domain| &*domain.host).collect(),
-            secured: issued.map(|request| &*request.host).collect(),
-            annotations,
-            access: pass.app.spec.access.unwrap_or_default(),
-            is_in_maintenance: pass.app.spec.maintenance,
-            protocol: web::protocol(pass),
-            keeps_connections,
-            settings,
-            redirected: self.redirected(pass),
-            backend,
-        };
+        let mut route = self.hosts.route(pass, owner, pass.app.spec.access.unwrap_or_default());
+        route.annotations.extend(self.sleep.annotations(pass));
+        route.backend = backend::choose(pass, route.annotations.contains_key(edge::annotation::SLEEP));
+        route.protocol = web::protocol(pass);
+        route.keeps_connections = keeps_connections;
         route.objects()
     }
 
-    /// Browsers remember a permanent redirect, so it leads only to a host that answers.
-    fn redirected(&self, pass: &Pass<'_>) -> Vec<&str> {
-        let served = || self.domains.iter().filter(|domain| domain.served);
-        let is_secure = |domain: &DomainStatus| domain.not_after.as_ref().is_some_and(|end| end.0 > pass.now);
-        let answers = |host: String| served().any(|it| it.host == host && it.dns != DnsState::Missing && is_secure(it));
-        let target = |host: &str| pass.app.spec.edge.redirect?.of(host);
-        served().map(|domain| &*domain.host).filter(|host| target(host).is_some_and(answers)).collect()
-    }
-
     fn tell(&self, pass: &mut Pass<'_>) {
-        pass.status.domains.clone_from(&self.domains);
-        if self.domains.is_empty() {
+        pass.status.sites.clear();
+        self.sites.iter().for_each(|site| site.report(pass));
+        let of_sites = self.sites.iter().flat_map(|site| &site.hosts.domains);
+        pass.status.domains = self.hosts.domains.iter().chain(of_sites).chain(&self.stray).cloned().collect();
+        if pass.status.domains.is_empty() {
             return pass.status.conditions.retain(|condition| condition.type_ != DOMAINS_READY);
         }
         let gone = "the edge is not installed; `bko-install cluster init` restores it";
-        let obstacle = self.obstacle.or(pass.observed.edge.owner.is_none().then_some(gone));
-        let new = status::domains_ready(&self.domains, obstacle, pass.now);
+        // An app may have only sites.
+        let of_web = self.obstacle.filter(|_| !self.hosts.domains.is_empty());
+        let obstacle = of_web.or(pass.observed.edge.owner.is_none().then_some(gone));
+        let new = status::domains_ready(&pass.status.domains, obstacle, pass.now);
         condition::set(&mut pass.status.conditions, new);
     }
+}
+
+/// Writes the wanted objects of the edge, and returns the live ones that are not among them.
+fn replace(pass: &mut Pass<'_>, objects: &[Value], mut others: Vec<Arc<Value>>) -> Vec<Arc<Value>> {
+    for wanted in objects {
+        let is_it = |live: &mut Arc<Value>| live::is_same(live, wanted);
+        let live = others.extract_if(.., is_it).next().map(|live| compared(&live, wanted));
+        pass.plan.writes.extend(workloads::replacement(wanted, live.as_ref()));
+    }
+    others
 }
 
 /// A live object, without its hash if its annotations are not the wanted ones. They change no generation, and the

@@ -10,7 +10,7 @@ use crate::api::{App, AppPhase, Build, BuildPhase, label};
 use crate::rehearsal_request::is_rehearsal_build;
 use crate::settings_file::opening::Guards;
 use crate::settings_file::source::{Following, SourceFile};
-use crate::{preview, settings_file, switches, validate};
+use crate::{preview, settings_file, sites, switches, validate};
 
 /// The folder in which a new build is to read the file, if it is to.
 pub(super) fn folder(pass: &Pass<'_>, is_automatic: bool) -> Option<String> {
@@ -50,7 +50,8 @@ pub(super) fn applied(pass: &Pass<'_>, build: &Build) -> Option<Result<App, Stat
         Err(state) => return Some(Err(State { message: format!("build {number}: {}", state.message), ..state })),
     };
     Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
-    Guards::of(pass.app).record_opening(&mut app, number);
+    let opened = sites::opened(&pass.app.spec, &app.spec);
+    Guards::of(pass.app).record_with_sites(&mut app, number, &opened);
     Some(Ok(app))
 }
 
@@ -106,6 +107,10 @@ fn check_opens_nothing(app: &App, file: &SourceFile) -> Result<(), error::Proble
     let present = app.spec.access.unwrap_or_default();
     if let Some(wanted) = file.settings.access.filter(|wanted| wanted.is_more_open_than(present)) {
         settings_file::check_access(&file.place, present, wanted)?;
+    }
+    // The sites of a preview are held to its own access and exposure.
+    if preview::Terms::of(app).is_none() {
+        settings_file::check_sites(&file.place, app, &file.settings)?;
     }
     settings_file::check_exposure(&file.place, app, file.settings.exposure)
 }

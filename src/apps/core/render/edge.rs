@@ -76,6 +76,8 @@ impl<'a> Backend<'a> {
 /// All that a route is made of.
 pub(crate) struct EdgeRoute<'a> {
     pub(crate) app: &'a str,
+    /// None for the route of `web`.
+    pub(crate) site: Option<&'a str>,
     /// The UID of the edge's ConfigMap.
     pub(crate) owner: &'a str,
     pub(crate) hosts: Vec<&'a str>,
@@ -90,23 +92,35 @@ pub(crate) struct EdgeRoute<'a> {
     pub(crate) settings: EdgeSettings,
     /// The hosts that `settings.redirect` applies to.
     pub(crate) redirected: Vec<&'a str>,
-    /// None until the Service of `web` has its address.
+    /// None until the Service that it leads to has its address.
     pub(crate) backend: Option<Backend<'a>>,
 }
 
-fn metadata(app: &str, owner: &str, annotations: Annotations) -> ObjectMeta {
+fn route_name(app: &str, site: Option<&str>) -> String {
+    site.map_or_else(|| edge::route_name(app), |site| edge::site_route_name(app, site))
+}
+
+fn metadata(app: &str, site: Option<&str>, owner: &str, annotations: Annotations) -> ObjectMeta {
+    let mut labels = vec![(label::APP, app), (label::MANAGED_BY, MANAGER)];
+    if let Some(site) = site {
+        labels.extend([(edge::SITE_LABEL, site), (edge::SITE_OF_LABEL, app)]);
+    }
     ObjectMeta {
         annotations: Some(annotations.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()),
         owner_references: Some(vec![owner::reference("v1", "ConfigMap", edge::NAME, owner)]),
-        ..parts::metadata(edge::NAMESPACE, &edge::route_name(app), &[(label::APP, app), (label::MANAGED_BY, MANAGER)])
+        ..parts::metadata(edge::NAMESPACE, &route_name(app, site), &labels)
     }
 }
 
-/// The EndpointSlice with a backend's addresses. `owner` is the UID of the edge's ConfigMap.
+/// The EndpointSlice with the addresses of `web`. `owner` is the UID of the edge's ConfigMap.
 pub(crate) fn edge_slice(app: &str, owner: &str, backend: &Backend<'_>) -> Value {
+    slice(app, None, owner, backend)
+}
+
+fn slice(app: &str, site: Option<&str>, owner: &str, backend: &Backend<'_>) -> Value {
     let annotations = Annotations::from_iter(backend.follows_instances.then(|| (annotation::INSTANCES, "true".into())));
-    let mut metadata = metadata(app, owner, annotations);
-    metadata.set_label(edge::SERVICE_LABEL, &edge::route_name(app));
+    let mut metadata = metadata(app, site, owner, annotations);
+    metadata.set_label(edge::SERVICE_LABEL, &route_name(app, site));
     metadata.set_label("endpointslice.kubernetes.io/managed-by", MANAGER);
     json::to_value(&routes::endpoint_slice(metadata, PORT, backend.address_type, &backend.addresses))
 }
@@ -114,10 +128,10 @@ pub(crate) fn edge_slice(app: &str, owner: &str, backend: &Backend<'_>) -> Value
 impl EdgeRoute<'_> {
     /// All objects of the route. The Ingresses come last, so that they lead somewhere from the start.
     pub(crate) fn objects(&self) -> Vec<Value> {
-        let slice = self.backend.as_ref().map(|backend| edge_slice(self.app, self.owner, backend));
+        let endpoints = self.backend.as_ref().map(|backend| slice(self.app, self.site, self.owner, backend));
         let service = json::to_value(&self.service());
         let ingresses = [Some(self.main_route()), self.redirect(), self.challenges()];
-        slice.into_iter().chain([service]).chain(ingresses.iter().flatten().map(json::to_value)).collect()
+        endpoints.into_iter().chain([service]).chain(ingresses.iter().flatten().map(json::to_value)).collect()
     }
 
     fn service(&self) -> Service {
@@ -127,7 +141,7 @@ impl EdgeRoute<'_> {
         if self.settings.affinity {
             annotations.extend(AFFINITY.map(|(name, value)| (name, value.into())));
         }
-        routes::headless_service(metadata(self.app, self.owner, annotations), PORT)
+        routes::headless_service(metadata(self.app, self.site, self.owner, annotations), PORT)
     }
 
     fn hsts(&self) -> Option<&'static str> {
@@ -147,7 +161,7 @@ impl EdgeRoute<'_> {
             // Traefik's retry damages answers in HTTP/2.
             (self.protocol != Protocol::H2c).then_some(provided::RETRY),
         ];
-        let rules = routes::ingress_rules(&self.hosts, "/", &edge::route_name(self.app));
+        let rules = routes::ingress_rules(&self.hosts, "/", &route_name(self.app, self.site));
         let mut ingress = self.ingress(self.annotations.clone(), &middlewares, &rules);
         // Without certificates `tls` stays unset: the API server drops an empty list, and specs are compared.
         for &host in &self.secured {
@@ -164,13 +178,15 @@ impl EdgeRoute<'_> {
             RedirectTarget::Apex => provided::TO_APEX,
         };
         let rules = routes::ingress_rules(&self.redirected, "/", provided::NO_SERVICE);
-        Some(self.side_route(&edge::redirect_name(self.app), REDIRECT_PRIORITY, &[self.hsts(), Some(redirect)], &rules))
+        let name = edge::redirect_of_route(&route_name(self.app, self.site));
+        Some(self.side_route(&name, REDIRECT_PRIORITY, &[self.hsts(), Some(redirect)], &rules))
     }
 
     fn challenges(&self) -> Option<Ingress> {
         self.settings.cdn.then(|| {
             let rules = routes::ingress_rules(&self.hosts, "/.well-known/acme-challenge/", provided::CONSOLE_SERVICE);
-            self.side_route(&edge::challenge_name(self.app), CHALLENGE_PRIORITY, &[], &rules)
+            let name = edge::challenge_of_route(&route_name(self.app, self.site));
+            self.side_route(&name, CHALLENGE_PRIORITY, &[], &rules)
         })
     }
 
@@ -186,6 +202,6 @@ impl EdgeRoute<'_> {
         annotations.insert(CLASS, edge::CLASS.into());
         annotations.extend((!middlewares.is_empty()).then_some((MIDDLEWARES, middlewares)));
         let spec = IngressSpec { rules: Some(rules.to_vec()), ..IngressSpec::default() };
-        Ingress { metadata: metadata(self.app, self.owner, annotations), spec: Some(spec), status: None }
+        Ingress { metadata: metadata(self.app, self.site, self.owner, annotations), spec: Some(spec), status: None }
     }
 }

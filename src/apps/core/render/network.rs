@@ -86,12 +86,18 @@ fn internet(config: &Config) -> Vec<NetworkPolicyPeer> {
     ["0.0.0.0/0", "::/0"].map(without_closed).into()
 }
 
-/// Lets the edge, or a load balancer that is no pod, reach `web`.
-fn balancers(app: &App, config: &Config) -> Option<NetworkPolicySpec> {
+/// The edge, and the load balancers that are no pods.
+pub(super) fn balancer_peers(config: &Config) -> Vec<NetworkPolicyPeer> {
     let mut from: Vec<_> = config.routing.networks.iter().map(|cidr| ip_block(cidr, &[])).collect();
     if config.routing.mode == RoutingMode::Edge {
         from.push(edge_pods());
     }
+    from
+}
+
+/// Lets them reach `web`.
+fn balancers(app: &App, config: &Config) -> Option<NetworkPolicySpec> {
+    let from = balancer_peers(config);
     let is_reached = !from.is_empty() && app.spec.exposure != Some(Exposure::Internal);
     let rule = NetworkPolicyIngressRule { from: Some(from), ports: None };
     is_reached.then(|| ingress_spec(selector(&[(label::PROCESS, WEB)]), vec![rule]))

@@ -7,6 +7,7 @@ use kube_core::ResourceExt as _;
 use super::protections;
 use crate::api::annotation::{ADDED_DOMAINS, INHERITED_EXPOSURE};
 use crate::api::{Access, App, AppSpec, Exposure, Process};
+use crate::sites;
 use bko_base::error::{Problem, Reason};
 
 /// Replaces what the file covers. What `scale`, `resize`, `attach` and `domains add` set stays, unless the file names it.
@@ -23,6 +24,7 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
         assign_access(app, access);
     }
     keep_scaling(app, &mut spec.processes);
+    sites::keep_access(&app.spec, &mut spec.processes);
 
     // Every field is named, so that a new key does not compile until it is taken from one side. Sections are moved
     // whole, and so no key below them can be dropped.
@@ -115,6 +117,23 @@ pub fn check_exposure(place: &str, app: &App, wanted: Option<Exposure>) -> Resul
     let hint =
         format!("remove the key, or ask an admin to run `bko-install app exposure external -a {}`", app.name_any());
     Err(Problem::new(Reason::Forbidden, what).hint(hint))
+}
+
+/// Checks the sites in the settings of a file at `place` whose deployer may not open the app.
+///
+/// # Errors
+/// They would open a site.
+pub fn check_sites(place: &str, app: &App, settings: &AppSpec) -> Result<(), Problem> {
+    let mut changed = app.clone();
+    apply(&AppSpec { access: None, exposure: None, ..settings.clone() }, &mut changed);
+    let Some((name, access)) = sites::opened(&app.spec, &changed.spec).into_iter().next() else { return Ok(()) };
+    let what = if app.spec.exposure == Some(Exposure::Internal) {
+        format!("the app is internal, and only an admin may open a site of it as {}", access.as_str())
+    } else {
+        format!("only an admin may make this site {}, which is more open than it or the app is", access.as_str())
+    };
+    let hint = "remove the site or its access, or ask an admin to deploy this file once";
+    Err(Problem::new(Reason::Forbidden, format!("{place}: sites.{name}: {what}")).hint(hint))
 }
 
 /// The hosts that `app domains add` has given an App.

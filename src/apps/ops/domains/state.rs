@@ -3,6 +3,7 @@
 use bko_apps_core::api::{App, AppStatus, CertificateState, DomainStatus, Exposure};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::marker::Subject;
+use bko_apps_core::sites;
 
 use crate::ops::context::ready;
 
@@ -38,7 +39,10 @@ pub(super) fn describe(app: &App, config: &Config) -> Vec<DomainStatus> {
         let target = own.clone().filter(|own| own != host);
         reported.unwrap_or_else(|| DomainStatus { target, ..inferred(host, app, &status, routing.mode) })
     };
-    own.iter().chain(app.spec.domains.iter().filter(|host| Some(*host) != own.as_ref())).map(one).collect()
+    let of_web = own.iter().chain(app.spec.domains.iter().filter(|host| Some(*host) != own.as_ref())).map(one);
+    let name = app.metadata.name.as_deref().unwrap_or_default();
+    let is_of_site = |host: &String| !app.spec.domains.contains(host) && sites::has_host(name, &app.spec, host, config);
+    of_web.chain(status.domains.iter().filter(|domain| is_of_site(&domain.host)).cloned()).collect()
 }
 
 fn inferred(host: &str, app: &App, status: &AppStatus, mode: RoutingMode) -> DomainStatus {

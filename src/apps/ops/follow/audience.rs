@@ -10,6 +10,10 @@ use super::Before;
 /// `has_sign_in` is whether the installation can sign an app's visitors in.
 pub(super) fn sentence(app: &App, live: Option<&Release>, before: &Before, has_sign_in: bool) -> Option<String> {
     let (name, url) = (app.name_any(), app.status.as_ref()?.url.as_ref()?);
+    // The summary lists the sites and ports, each with its own audience.
+    if url.ends_with(".svc") && app.status.as_ref().is_some_and(|it| !it.sites.is_empty() || !it.ports.is_empty()) {
+        return None;
+    }
     let image = live.map(|live| live.spec.app_image()).filter(|image| image.is_internal());
     let declared = image.and_then(|image| image.declared.as_ref());
     if let Some(declared) = declared.filter(|_| !before.guards.is_internal()) {

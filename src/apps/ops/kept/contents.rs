@@ -7,14 +7,14 @@ use bko_apps_addons_core::dump::{SEED_SECRET, listing};
 use bko_apps_core::api::{LogDrain, Volume, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::credentials::{Login, SECRET as CREDENTIALS};
-use bko_apps_core::{project, root};
+use bko_apps_core::{project, public_ports, root};
 use bko_workload::fields::MetadataExt as _;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::ResourceExt as _;
 use kube::api::{Api, DeleteParams, ListParams, ObjectMeta};
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::parts::Found;
 use super::patch_namespace;
@@ -43,11 +43,12 @@ pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found>
         drains: names(&list::<LogDrain>(ctx).await?),
         credentials: credentials::stored(ctx).await?.iter().map(name_of).collect(),
         may_be_root: may_be_root(namespace),
+        ports: public_ports::grants(&namespace.metadata).keys().map(ToString::to_string).collect(),
         ..Found::default()
     })
 }
 
-/// Removes what the App's deletion does not, or not at once: the consent to root, drains and credentials.
+/// Removes what the App's deletion does not, or not at once: root, granted ports, drains and credentials.
 pub(super) async fn end(ctx: &Context, namespace: &Namespace) -> Outcome {
     for name in names(&list::<LogDrain>(ctx).await?) {
         delete::<LogDrain>(ctx, &name).await?;
@@ -58,6 +59,11 @@ pub(super) async fn end(ctx: &Context, namespace: &Namespace) -> Outcome {
     };
     for name in names(list::<Secret>(ctx).await?.iter().filter(ends)) {
         delete::<Secret>(ctx, &name).await?;
+    }
+    let grants = Vec::from_iter(namespace.labels().keys().filter(|key| public_ports::is_label(key)));
+    if !grants.is_empty() {
+        let labels = Value::from_iter(grants.into_iter().map(|key| (key.clone(), Value::Null)));
+        patch_namespace(ctx, json!({"labels": labels})).await?;
     }
     if may_be_root(namespace) {
         patch_namespace(ctx, json!({"labels": {root::ENFORCE: "restricted", root::WARN: "restricted"}})).await?;

@@ -19,7 +19,7 @@ type Look = fn(&Found) -> Option<Vec<String>>;
 
 const ADDONS: &str = "add-ons, which keep running and keep their data";
 
-const PARTS: [(Fate, &str, Look); 18] = [
+const PARTS: [(Fate, &str, Look); 19] = [
     (Fate::Stays, "config vars", |found| named(&found.config_vars)),
     (Fate::Stays, "volumes", |found| named(&found.volumes)),
     (Fate::Stays, ADDONS, |found| named(&found.addons)),
@@ -36,6 +36,7 @@ const PARTS: [(Fate, &str, Look); 18] = [
     (Fate::Ends, "log drains, with their headers", |found| named(&found.drains)),
     (Fate::Ends, "credentials for Git servers and registries", |found| named(&found.credentials)),
     (Fate::Ends, "the permission to run as root", |found| present(found.may_be_root)),
+    (Fate::Ends, "granted public ports", |found| named(&found.ports)),
     (Fate::Ends, "roles in the console, and tokens that are limited to the project", |found| present(found.has_app)),
     (Fate::Ends, "access to the audit trail, except for the platform's admins", |found| present(found.has_app)),
 ];
@@ -61,6 +62,7 @@ pub(super) struct Found {
     pub(super) drains: Vec<String>,
     pub(super) credentials: Vec<String>,
     pub(super) may_be_root: bool,
+    pub(super) ports: Vec<String>,
 }
 
 /// What outlives an app, and what does not.

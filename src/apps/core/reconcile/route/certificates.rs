@@ -6,22 +6,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::hosts;
 use crate::api::{CertificateState, DomainStatus, HostCertificate, Issuer};
 use crate::edge::{self, CertificateRecord, CertificateRequest, CertificateSource};
-use crate::project;
 use crate::reconcile::context::Pass;
 use crate::validate::Problem;
+use crate::{project, sites};
 
 const INVALID: &str = "InvalidTls";
 
 /// The requests for the hosts that are served. Notes the state of each certificate in its host's status.
-pub(super) fn request(pass: &mut Pass<'_>, domains: &mut Vec<DomainStatus>) -> Vec<CertificateRequest> {
-    let (spec, own, mut requests) = (&pass.app.spec, project::host(pass.name, pass.config), Vec::new());
+pub(super) fn request(pass: &mut Pass<'_>, domains: &mut [DomainStatus]) -> Vec<CertificateRequest> {
+    let (spec, below, mut requests) = (&pass.app.spec, format!(".{}", pass.config.routing.domain), Vec::new());
     for domain in domains.iter_mut().filter(|domain| domain.served) {
         let host = domain.host.clone();
         let entries = Vec::from_iter(spec.tls.iter().filter(|entry| entry.host == host));
         if let Some(fault) = fault(&entries) {
             trouble(domain, INVALID, format!("tls: {host} {fault}"));
         }
-        if host == own && pass.config.edge.wildcard && entries.is_empty() {
+        // No custom domain below the platform's is served.
+        if host.ends_with(&below) && pass.config.edge.wildcard && entries.is_empty() {
             tell(pass, domain, edge::WILDCARD, None);
             continue;
         }
@@ -29,12 +30,19 @@ pub(super) fn request(pass: &mut Pass<'_>, domains: &mut Vec<DomainStatus>) -> V
         tell(pass, domain, &name, Some(&source));
         requests.push(CertificateRequest { host, name, source });
     }
-    if let Some(stray) = spec.tls.iter().find(|entry| entry.host != own && !spec.domains.contains(&entry.host)) {
-        let message =
-            format!("tls: \"{}\" is not in domains: add it, or remove its entry", printable::line(&stray.host, 253));
-        domains.push(hosts::refused(&stray.host, Problem::new(INVALID, message)));
-    }
     requests
+}
+
+/// The refusal of the first entry of `tls` that names no host of the app.
+pub(super) fn stray(pass: &Pass<'_>) -> Option<DomainStatus> {
+    let (spec, own) = (&pass.app.spec, project::host(pass.name, pass.config));
+    let is_known = |host: &String| {
+        *host == own || spec.domains.contains(host) || sites::has_host(pass.name, spec, host, pass.config)
+    };
+    let stray = spec.tls.iter().find(|entry| !is_known(&entry.host))?;
+    let message =
+        format!("tls: \"{}\" is not in domains: add it, or remove its entry", printable::line(&stray.host, 253));
+    Some(hosts::refused(&stray.host, Problem::new(INVALID, message)))
 }
 
 fn fault(entries: &[&HostCertificate]) -> Option<&'static str> {

@@ -7,6 +7,7 @@ mod config_vars;
 mod connection;
 mod declared;
 mod disk_stop;
+mod entrances;
 mod exits;
 mod health_checks;
 mod hosts;
@@ -54,6 +55,7 @@ struct World {
     addons: BTreeMap<AddonKind, Vec<Addon>>,
     rehearsals: Vec<Arc<Value>>,
     traffic: Traffic,
+    ports: crate::public_ports::Offer,
     /// A plan that asks about an image then fails the test.
     is_registry_slow: bool,
     /// The reasons of the Warning Events so far.
@@ -121,6 +123,7 @@ impl World {
                     let read = |one: &Arc<Value>| bko_base::json::from_value(&Value::clone(one)).unwrap();
                     answers.rehearsals = Some(self.rehearsals.iter().map(read).collect());
                 }
+                Question::Ports => answers.ports = Some(self.ports.clone()),
                 Question::Turn => answers.turn = Some(false),
                 Question::Dns(_) => answers.dns = Some(self.dns.clone()),
                 Question::Hosts(_) => answers.taken_hosts = Some(self.taken.clone()),

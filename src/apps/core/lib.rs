@@ -33,6 +33,7 @@
 //! | [`mounts`] | volumes that lie where the program does not write |
 //! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
+//! | [`template`] | `${NAME}` in the variables and files of a process |
 //! | [`switches`] | which variables a change of bindings would move to other data |
 //! | `fit` | whether a size fits the nodes |
 //! | `scheduler` | why the scheduler cannot place a pod |
@@ -103,6 +104,7 @@ pub mod settings_file;
 pub mod sites;
 pub mod stores;
 pub mod switches;
+pub mod template;
 pub mod validate;
 mod written;
 

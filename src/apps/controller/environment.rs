@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bko_apps_core::api::{Git, Image};
 use bko_apps_core::connection::{Check, Notice, Repository};
 use bko_apps_core::preview::Request;
-use bko_apps_core::reconcile::{Settings, Unavailable};
+use bko_apps_core::reconcile::{ImageQuery, Settings, Unavailable};
 pub use bko_dns::Answer as DnsAnswer;
 use bko_runtime::server::Server;
 use futures::future::BoxFuture;
@@ -25,6 +25,12 @@ pub trait Environment: Send + Sync {
 
     /// Pins a reference. `credentials` are Docker configurations, and `nodes` the architectures of the nodes.
     fn image<'a>(&'a self, reference: &'a str, credentials: &'a [String], nodes: &'a [String]) -> Lookup<'a, Image>;
+
+    /// The same for a query, whose user takes the place of the image's.
+    #[doc(hidden)]
+    fn queried_image<'a>(&'a self, query: &'a ImageQuery, nodes: &'a [String]) -> Lookup<'a, Image> {
+        if query.user.is_some() { unanswered() } else { self.image(&query.reference, &query.credentials, nodes) }
+    }
 
     /// A label of an image, if it has it.
     fn label<'a>(

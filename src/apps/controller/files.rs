@@ -14,7 +14,7 @@ use bko_apps_core::api::{Git, Image};
 use bko_apps_core::config::{Config, REGISTRY, RoutingMode};
 use bko_apps_core::connection::{Check, Notice, Repository};
 use bko_apps_core::preview::Request;
-use bko_apps_core::reconcile::{Settings, Unavailable};
+use bko_apps_core::reconcile::{ImageQuery, Settings, Unavailable};
 use bko_dns::Resolver;
 use bko_forge::Guard;
 use bko_registry::{Credentials, Reference};
@@ -146,6 +146,15 @@ impl Environment for Files {
     fn image<'a>(&'a self, reference: &'a str, credentials: &'a [String], nodes: &'a [String]) -> Lookup<'a, Image> {
         Box::pin(async move {
             let found = images::look_up(self.loaded().registries_for(reference), reference, credentials, nodes).await;
+            found.map(|(image, _)| image)
+        })
+    }
+
+    fn queried_image<'a>(&'a self, query: &'a ImageQuery, nodes: &'a [String]) -> Lookup<'a, Image> {
+        Box::pin(async move {
+            let (loaded, ImageQuery { reference, user, credentials }) = (self.loaded(), query);
+            let registries = loaded.registries_for(reference);
+            let found = images::look_up_as(registries, reference, user.as_deref(), credentials, nodes).await;
             found.map(|(image, _)| image)
         })
     }

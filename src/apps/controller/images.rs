@@ -26,16 +26,32 @@ pub(crate) async fn look_up(
     configurations: &[String],
     nodes: &[String],
 ) -> Result<(Image, Value), Unavailable> {
+    look_up_as(registries, reference, None, configurations, nodes).await
+}
+
+/// The same, as if the image's `USER` were `user`.
+pub(crate) async fn look_up_as(
+    registries: &Client,
+    reference: &str,
+    user: Option<&str>,
+    configurations: &[String],
+    nodes: &[String],
+) -> Result<(Image, Value), Unavailable> {
     let reference: Reference = reference.parse().map_err(|error| Unavailable::Missing(format!("{error}")))?;
     let mut credentials = configurations.iter().filter_map(|text| Credentials::from_pull_secret(text.as_bytes()));
     let credentials = credentials.find(|credentials| credentials.covers(&reference.repository));
     let client = registries.with_credentials(credentials.unwrap_or_default());
     let late =
         |_| Unavailable::Away(format!("the registry \"{}\" did not respond in time", reference.repository.host()));
-    tokio::time::timeout(TIMEOUT, read(&client, &reference, nodes)).await.map_err(late)?
+    tokio::time::timeout(TIMEOUT, read(&client, &reference, user, nodes)).await.map_err(late)?
 }
 
-async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Result<(Image, Value), Unavailable> {
+async fn read(
+    client: &Client,
+    reference: &Reference,
+    user: Option<&str>,
+    nodes: &[String],
+) -> Result<(Image, Value), Unavailable> {
     let repository = &reference.repository;
     let unusable = |why: &str| Unavailable::Missing(format!("\"{reference}\" {why}"));
     let named = client.manifest(reference).await.map_err(classify)?;
@@ -52,7 +68,12 @@ async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Resul
     }
     let config = manifest.config.ok_or_else(|| unusable("is not a container image"))?;
     let config = client.blob(repository, &config, LARGEST_CONFIG).await.map_err(classify)?;
-    let config: Value = json::from_slice(&config).map_err(|_| unusable("is not a container image"))?;
+    let mut config: Value = json::from_slice(&config).map_err(|_| unusable("is not a container image"))?;
+    if let (Some(user), Some(fields)) = (user, config.as_object_mut()) {
+        let mut run = fields.get("config").and_then(Value::as_object).cloned().unwrap_or_default();
+        run.insert("User".into(), user.into());
+        fields.insert("config".into(), Value::Object(run));
+    }
     if architectures.is_empty() {
         architectures.push(architecture(&config).ok_or_else(|| unusable("is not a Linux image"))?);
     }

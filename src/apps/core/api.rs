@@ -114,8 +114,14 @@ pub mod annotation {
     /// On an App: each new value releases its bindings, also after a rollback.
     pub const BOUND_AT: &str = "shpyrd.io/bound-at";
     /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
-    /// Before the `@`, each `,OLD=NEW` puts another database in the place of one.
+    /// Before the `@`, each `,OLD=NEW` puts another database in the place of one. With `+images` right after the
+    /// release, processes that write to a volume return to their older images too.
     pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";
+    /// On an App: `{"PROCESS": {"image": "as written", "digest": "sha256:…"}}`. Each new value releases these digests.
+    /// An entry whose `image` is not that of its process is ignored.
+    pub const PINNED_IMAGES: &str = "shpyrd.io/pinned-images";
+    /// On the Release of a rollback: the processes that have kept their present image, with commas.
+    pub const KEPT_IMAGES: &str = "shpyrd.io/kept-images";
     /// On an App: `bN`, `vN` or `rN`, or several with commas. That build, release or rehearsal ends, if it is still
     /// under way. On a Rehearsal: it is to end.
     pub const CANCEL: &str = "shpyrd.io/cancel";

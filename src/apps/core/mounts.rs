@@ -97,6 +97,10 @@ fn has_temporary_home(release: &ReleaseSpec) -> bool {
 }
 
 fn cause<'a>(release: &'a ReleaseSpec, process: &Process, path: &'a str) -> Option<Cause<'a>> {
+    // The platform replaces neither the user nor the home of these.
+    if process.image.is_some() || process.user.is_some() {
+        return None;
+    }
     let (config, user) = (release.app_image().config.as_ref()?, release.run_as.as_ref()?);
     let folder = Path::new(path);
     if user.uid != 0 && config.uid.unwrap_or(0) == 0 && is_in_root_home(path) {
@@ -104,7 +108,7 @@ fn cause<'a>(release: &'a ReleaseSpec, process: &Process, path: &'a str) -> Opti
         let is_open = process.volumes.iter().any(|mount| Path::new(&mount.path) == Path::new(ROOT_HOME));
         return (user.empty_home || !is_open).then_some(Cause::RootReplaced);
     }
-    if user.empty_home {
+    if user.empty_home && !process.env.contains_key("HOME") {
         let overlaps = |home: &&str| folder.starts_with(home) || Path::new(home).starts_with(folder);
         return config.home.as_deref().filter(overlaps).or_else(|| user_home(path)).map(Cause::HomeMoved);
     }

@@ -23,6 +23,7 @@ mod health_checks;
 mod held_release;
 mod identity;
 mod images;
+mod kept_images;
 mod masking;
 mod new_volumes;
 mod notices;
@@ -32,6 +33,9 @@ mod pass;
 mod policy_wait;
 mod priorities;
 mod public_ports;
+mod process_images;
+mod process_secrets;
+mod process_users;
 mod quota;
 mod rehearsal_request;
 mod rehearsals;
@@ -229,6 +233,28 @@ pub enum Question {
     },
     /// Bytes that nobody can guess.
     Random,
+    /// Several images at once. Each answer goes into [`Answers::images`] under [`ImageQuery::key`].
+    #[doc(hidden)]
+    Images(Vec<ImageQuery>),
+}
+
+/// One image of a question.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq)]
+pub struct ImageQuery {
+    /// Its reference, with a tag or a digest.
+    pub reference: String,
+    /// A user that is described in place of the image's `USER`.
+    pub user: Option<String>,
+    /// Docker configurations. The first that has an entry for the registry is used.
+    pub credentials: Vec<String>,
+}
+
+impl ImageQuery {
+    /// Names its answer. No reference has a space.
+    pub fn key(&self) -> String {
+        self.user.as_ref().map_or_else(|| self.reference.clone(), |user| format!("{} as {user}", self.reference))
+    }
 }
 
 /// The answers.

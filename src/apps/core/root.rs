@@ -98,6 +98,24 @@ pub(crate) fn grant(app: &str, image: &Image, offer: Offer) -> Result<RunAs, Pro
     Err(Problem::new("RootImage", message))
 }
 
+/// Root for processes that have their own image or user. It always needs consent, because root in a user namespace
+/// without it has no capabilities, and stock images change owners and switch users.
+pub(crate) fn grant_to_processes(app: &str, processes: &[&str], offer: Offer) -> Result<RunAs, Problem> {
+    if offer.allowed {
+        return Ok(RunAs { user_namespace: offer.user_namespaces, allowed: true, ..RunAs::default() });
+    }
+    let who = match processes {
+        [only] => format!("the process {only} needs"),
+        _ => format!("the processes {} need", processes.join(", ")),
+    };
+    let message = format!(
+        "{who} root, which is the user of an image that names no other. An administrator can allow that with `{}`. If \
+         a process runs without root, set its `user`, such as \"1000:1000\"",
+        consent(app)
+    );
+    Err(Problem::new("RootImage", message))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

@@ -37,6 +37,7 @@ mod openness;
 mod ops;
 mod previews;
 mod private_addresses;
+mod process_images;
 mod processes;
 mod project;
 mod refusals;
@@ -86,6 +87,7 @@ fn main() -> ExitCode {
         config_vars::tests(),
         fastapi::tests(),
         processes::tests(),
+        process_images::tests(),
         images::tests(),
         kinds::tests(),
         listing::tests(),

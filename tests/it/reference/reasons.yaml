@@ -16,8 +16,8 @@ sections:
       Running: The live release runs.
       Sleeping, Waking: "`web` has no instance until its next request, or is starting for one."
       AddonsIdle: A preview has a condition of this name while its add-ons may sleep.
-      RootImage: The image needs root. Run the command that the message names.
-      UnknownUser: The image's `/etc/passwd` or `/etc/group` lacks the name in its `USER`. Add it, or use a number.
+      RootImage: The image or a process needs root. Run the command that the message names.
+      UnknownUser: The image's `/etc/passwd` or `/etc/group` lacks the name of the user. Add it, or use a number.
       WrongArchitecture: No node can run the image. Build it for the nodes' architecture.
       ImageNotFound: >-
         Check the reference, and store a login for a private image. The images of other projects are out of reach.
@@ -34,7 +34,7 @@ sections:
         chosen with `app access`.
       InvalidSpec, UnknownProcess, TwoWebPorts, InvalidVariable, UnknownSize, Unsupported: >-
         A setting is wrong. Fix the key that the message names.
-      MissingConfig: A required variable of `config` is not set. The deploy goes on once it is.
+      MissingConfig: A variable that `config` or a process needs is not set. The deploy goes on once it is.
       QuotaExceeded: Choose a smaller size or fewer instances, or ask for more quota.
       DoesNotFit: A size fits no node, so nothing was stopped. A database or a key-value store reports this too.
       WaitingForAddon: The release waits for an add-on that is starting or being restored.

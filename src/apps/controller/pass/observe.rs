@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::{API_VERSION, App, AppStatus, label};
 use bko_apps_core::bindings::AddonKind;
-use bko_apps_core::reconcile::{Answers, Observed, Plan, Question, Write};
+use bko_apps_core::reconcile::{Answers, ImageQuery, Observed, Plan, Question, Write};
 use bko_apps_core::stores;
 use bko_runtime::lock;
 use bko_runtime::requests::{Answer, Error, path};
@@ -136,6 +136,14 @@ impl Pass<'_> {
             Question::Image { reference, credentials } => {
                 let image = context.environment.image(&reference, &credentials, &observed.architectures).await;
                 answers.images.insert(reference, image);
+            }
+            Question::Images(queries) => {
+                let mut lookups = Vec::new();
+                for query in &queries {
+                    lookups.push(context.environment.queried_image(query, &observed.architectures));
+                }
+                let images = futures::future::join_all(lookups).await;
+                answers.images.extend(queries.iter().map(ImageQuery::key).zip(images));
             }
             Question::Stores { reference, credentials } => {
                 let label = context.environment.label(&reference, &credentials, stores::LABEL).await;

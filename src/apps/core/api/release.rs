@@ -8,7 +8,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Binding, DefaultEnv, Image, Process, ResolvedProcess, Rollout, RunAs, annotation, is_default};
+use super::{AppSpec, Binding, DefaultEnv, Image, Process, ResolvedProcess, Rollout, RunAs, annotation, is_default};
 
 /// What runs. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -100,6 +100,20 @@ pub struct Basis {
     /// The annotation `shpyrd.io/rollback-to`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rollback: String,
+    /// The annotation `shpyrd.io/pinned-images`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pins: String,
+}
+
+/// Follows the release in the annotation `shpyrd.io/rollback-to`, for a rollback of every image.
+pub const WITH_IMAGES: &str = "+images";
+
+impl AppSpec {
+    /// Whether the app needs neither a source nor an image, because each of its processes has its own image.
+    pub fn is_imageless(&self) -> bool {
+        let has_only_own = !self.processes.is_empty() && self.processes.values().all(|it| it.image.is_some());
+        has_only_own && self.source.is_none() && self.image.is_none()
+    }
 }
 
 /// What made a release.
@@ -217,6 +231,12 @@ impl ReleaseSpec {
         pinned.map_or(self.app_image(), |pinned| &pinned.image)
     }
 
+    /// The Secret that pulls that image from another registry.
+    pub fn pull_secret_of(&self, process: &str) -> Option<&String> {
+        let pinned = self.resolved.get(process).and_then(|resolved| resolved.pinned.as_ref());
+        pinned.map_or(self.pull_secret.as_ref(), |pinned| pinned.pull_secret.as_ref())
+    }
+
     /// As whom a process type runs.
     pub fn run_as_of(&self, process: &str) -> Option<&RunAs> {
         self.resolved.get(process).and_then(|resolved| resolved.run_as.as_ref()).or(self.run_as.as_ref())
@@ -225,6 +245,26 @@ impl ReleaseSpec {
     /// Whether the app has no image of its own, because every process type names one.
     pub fn has_only_process_images(&self) -> bool {
         !self.processes.is_empty() && self.processes.values().all(|process| process.image.is_some())
+    }
+
+    /// `web`, or else the first process type.
+    pub fn main_process(&self) -> Option<&str> {
+        let mut names = self.processes.keys().map(String::as_str);
+        names.clone().find(|name| *name == "web").or_else(|| names.next())
+    }
+
+    /// Whether `image` only repeats that of the main process.
+    pub fn is_imageless(&self) -> bool {
+        let is_repeated = |main: &str| self.image_of(main).reference == self.image.reference;
+        self.has_only_process_images() && self.main_process().is_some_and(is_repeated)
+    }
+
+    /// Lets the image and the user of the main process stand for the app's.
+    pub(crate) fn repeat_main_process(&mut self) {
+        let main = self.main_process().and_then(|main| self.resolved.get(main)).cloned().unwrap_or_default();
+        let Some(pinned) = main.pinned else { return };
+        (self.image, self.pull_secret, self.run_as) = (pinned.image, pinned.pull_secret, main.run_as);
+        (self.build, self.revision) = (None, None);
     }
 
     /// The image that was built or deployed for the app, which declares its process types and settings.

@@ -84,6 +84,9 @@ pub struct AppStatus {
     /// What `spec.image` was resolved to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<Pinned>,
+    /// What the images of processes were resolved to, until the next release has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_images: Vec<Pinned>,
     /// Where `web` is reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,

@@ -20,7 +20,7 @@ fn number(text: &str) -> Option<u32> {
 }
 
 /// What is known without the image's files.
-pub(super) fn numbers(user: &str) -> (Option<u32>, Option<u32>) {
+pub(crate) fn numbers(user: &str) -> (Option<u32>, Option<u32>) {
     let known = |name| if name == "root" { Some(0) } else { number(name) };
     (known(parts(user).0), known(parts(user).1))
 }

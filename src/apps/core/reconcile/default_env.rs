@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bko_base::json;
 
 use super::context::{Pass, hash};
-use super::environment::{self, Environment};
+use super::environment::Environment;
 use super::own_address;
 use crate::api::{Compatibility, DefaultEnv, Process, ReleaseSpec};
 use crate::config::RoutingMode;
@@ -43,12 +43,6 @@ pub(super) fn basis(pass: &Pass<'_>) -> String {
 
 /// What a new release asks for, with the values. A container's own variables win over those of a Secret, so the names
 /// that the release's environment has are left out.
-pub(super) fn resolve(pass: &Pass<'_>, spec: &ReleaseSpec) -> DefaultEnv {
-    let own = Environment::find_bound(pass, &spec.env_hash, &spec.bindings);
-    resolve_in(pass, spec, &own.unwrap_or_else(|| Environment::wanted(pass, &environment::config_vars(pass))))
-}
-
-/// The same, where that environment is at hand.
 pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment) -> DefaultEnv {
     let DefaultEnv { compatibility, from, .. } = spec.default_env.clone();
     let (mut shared, mut processes) = (Values::new(), BTreeMap::new());
@@ -72,6 +66,7 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
         values.retain(|name, _| is_unset(name));
     }
     let mut address = own_address::variables(pass);
+    address.extend(own_address::of_sites(pass, &spec.processes));
     address.retain(|name, _| is_unset(name));
     shared.extend(from.iter().map(|(name, text)| (name.clone(), for_kubernetes(text, &address))));
     shared.extend(address);

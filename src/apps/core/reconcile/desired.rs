@@ -15,10 +15,12 @@ use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::{
-    Write, commits, default_env, health_checks, identity, openness, quota, rehearsals, rollout, schedules, sizes,
-    source_file, volumes,
+    Write, commits, default_env, health_checks, identity, kept_images, openness, process_images, process_secrets,
+    process_users, quota, rehearsals, rollout, schedules, sizes, source_file, volumes,
 };
-use crate::api::{Basis, Commit, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
+use crate::api::{
+    AppPhase, Basis, Commit, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label,
+};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
 use crate::{mounts, project, promotion, render, root};
@@ -42,7 +44,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
         return without_config(pass, basis, missing).map(Some);
     }
     config_vars::generate(pass, &wanted)?;
-    let origin = match images::answer(pass)? {
+    let origin = match process_images::answer(pass)? {
         Answer::Waiting(state) => return Ok(Some(state)),
         Answer::Released => None,
         Answer::Ready(image, origin) => {
@@ -51,6 +53,15 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
         }
         Answer::Failed(image, state) => return without_image(pass, Basis { image, ..basis }, state).map(Some),
     };
+    let released = latest.map(|old| old.basis.image.clone()).unwrap_or_default();
+    if origin.is_some() || latest.is_some_and(|old| has_new_processes(pass, &basis, &old.basis)) {
+        match process_images::look_up(pass)? {
+            Ok(()) => {}
+            Err(state) if state.phase == AppPhase::Pending => return Ok(Some(state)),
+            // The request stays open, so that the deploy goes on once the image can be read.
+            Err(state) => return without_image(pass, Basis { image: released, ..basis }, state).map(Some),
+        }
+    }
     let bound = match bindings::next(pass, latest.is_none_or(|old| old.basis.image != basis.image)) {
         Ok(bound) => bound,
         Err(state) => return Ok(Some(state)),
@@ -65,11 +76,14 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Ok(spec) => create_if_filled(pass, spec),
         // No request for an image would stay open, so a release without the new mount would count as the answer.
         Err(problem) if problem.reason == mounts::MISPLACED && has_same_image => problem.into(),
+        Err(problem) if problem.reason == process_users::REGISTRY_UNAVAILABLE => {
+            pass.again(images::RETRY);
+            State::new(AppPhase::Pending, problem.reason, problem.message)
+        }
         Err(problem) => {
             // The request stays open, so that consent alone lets it go on.
             pass.again(CONSENT_SECONDS);
-            let image = pass.releases.last().map(|old| old.spec.basis.image.clone()).unwrap_or_default();
-            without_image(pass, Basis { image, ..basis }, problem.into())?
+            without_image(pass, Basis { image: released, ..basis }, problem.into())?
         }
     }))
 }
@@ -101,7 +115,7 @@ fn without_image(pass: &mut Pass<'_>, basis: Basis, state: State) -> Step<State>
 }
 
 /// A broken build does not keep anybody from changing a config var or a binding, or from restarting or resizing what runs.
-fn in_spite_of_failure(pass: &Pass<'_>, basis: Basis, bound: Bound) -> Result<Option<ReleaseSpec>, Problem> {
+fn in_spite_of_failure(pass: &Pass<'_>, mut basis: Basis, bound: Bound) -> Result<Option<ReleaseSpec>, Problem> {
     let Some(old) = pass.releases.last().map(|release| &release.spec) else { return Ok(None) };
     let mut processes = old.processes.clone();
     if sizes::are_requested(&basis, &old.basis) {
@@ -119,6 +133,12 @@ fn in_spite_of_failure(pass: &Pass<'_>, basis: Basis, bound: Bound) -> Result<Op
     } else {
         return Ok(None);
     };
+    // This release does not have the images and users that the processes ask for, so those requests stay open.
+    basis.pins.clone_from(&old.basis.pins);
+    let has_own = pass.app.spec.processes.values().any(|process| process.image.is_some() || process.user.is_some());
+    if has_own && basis.image == old.basis.image && !sizes::differ_alone(&basis, &old.basis) {
+        basis.processes.clone_from(&old.basis.processes);
+    }
     let env_hash = Environment::following(pass, &old.env_hash).with_bound(pass, &bound.values).hash(pass);
     let bindings = bound.bindings;
     Ok(Some(ReleaseSpec { basis, env_hash, bindings, processes, reason, rollback_to: None, ..old.clone() }))
@@ -136,7 +156,24 @@ pub(super) fn basis(pass: &Pass<'_>, config: &Variables, image: String) -> Basis
         bindings: String::new(),
         restart: pass.annotation(annotation::RESTARTED_AT).to_owned(),
         rollback: String::new(),
+        pins: process_images::basis(pass),
     }
+}
+
+/// Whether the App's processes must be resolved again, although it asks for no other image of its own.
+fn has_new_processes(pass: &Pass<'_>, new: &Basis, old: &Basis) -> bool {
+    let is_resize = new.image == images::rolled_back(pass) || sizes::are_requested(new, old);
+    let is_only_resize = is_resize && sizes::differ_alone(new, old);
+    process_images::is_update(pass) || (new.processes != old.processes && !is_only_resize)
+}
+
+/// The App's processes with every default resolved. `image` is the app's.
+fn resolved_processes(pass: &Pass<'_>, image: &Image, past: Past) -> Result<BTreeMap<String, Process>, Problem> {
+    let mut all = process_images::processes(pass, past.image_defaults)?;
+    if !pass.app.spec.is_imageless() {
+        all.extend(past.resolve(&settings(pass, image, past), image, pass.config)?);
+    }
+    Ok(health_checks::with_host(pass, schedules::with_timeouts(pass, all)))
 }
 
 /// The content of the next release, if it would differ from the latest.
@@ -150,23 +187,27 @@ pub(super) fn composed(
     let old = pass.releases.last().map(|release| release.spec.clone()).unwrap_or_default();
     let is_deploy = basis.image != old.basis.image;
     let past = past(pass);
-    let resolve = |image| {
-        let all = past.resolve(&settings(pass, image, past), image, pass.config);
-        all.map(|all| health_checks::with_host(pass, schedules::with_timeouts(pass, all)))
-    };
     // An image that the App asks for is always held against its processes, so that `scale` with a typo is told.
-    let resolved = origin.as_ref().map(|origin| resolve(&origin.image)).transpose()?;
-    let is_resize = basis.image == images::rolled_back(pass) || sizes::are_requested(&basis, &old.basis);
+    let resolved = origin.as_ref().map(|origin| resolved_processes(pass, &origin.image, past)).transpose()?;
     let mut new = ReleaseSpec { basis, rollback_to: None, image_defaults: past.image_defaults, ..old.clone() };
     match origin {
         Some(Origin { image, build, revision, pull_secret }) if is_deploy || image != *old.app_image() => {
             let run_as = root::is_needed(&image, build.is_some(), promotion::root(pass.app)).then(RunAs::default);
             let processes = resolved.unwrap_or_default();
             new = ReleaseSpec { image, build, revision, pull_secret, processes, run_as, ..new };
+            process_images::pin(pass, &mut new)?;
+        }
+        _ if has_new_processes(pass, &new.basis, &old.basis) => {
+            if resolved.is_none() && old.is_imageless() && !pass.app.spec.is_imageless() {
+                let message =
+                    "the app has no image for its processes without `image`: give each one, or run `app deploy`";
+                return Err(Problem::new("NoSource", message));
+            }
+            new.processes = resolved_processes(pass, old.app_image(), past)?;
+            process_images::pin(pass, &mut new)?;
         }
         _ if new.basis.processes == old.basis.processes => {}
-        _ if is_resize && sizes::differ_alone(&new.basis, &old.basis) => new.processes = sizes::resized(pass, &old)?,
-        _ => new.processes = resolve(old.app_image())?,
+        _ => new.processes = sizes::resized(pass, &old)?,
     }
     let is_restart = !new.basis.restart.is_empty() && new.basis.restart != old.basis.restart;
     let is_lost = || (is_restart || new.processes != old.processes) && Environment::find(pass, &old.env_hash).is_none();
@@ -177,7 +218,7 @@ pub(super) fn composed(
         new.env_hash = Environment::following(pass, &old.env_hash).with_bound(pass, &bound.values).hash(pass);
     }
     new.bindings.clone_from(&bound.bindings);
-    new.reason = if is_deploy || is_restart || new.images() != old.images() {
+    new.reason = if is_deploy || is_restart || new.images() != old.images() || !new.has_images_of(&old) {
         Reason::Deploy
     } else if new.processes != old.processes {
         Reason::Resize
@@ -211,7 +252,8 @@ fn reason_of_variables(new: &Basis, old: &Basis) -> Reason {
 fn past(pass: &Pass<'_>) -> Past {
     let running = pass.release(pass.status.live_release).or(pass.coming_release()).map(|release| &release.spec);
     let has_own_web = |spec: &ReleaseSpec| {
-        let is_own = |web: &Process| spec.app_image().config.is_some() || web.command.is_empty();
+        let is_own =
+            |web: &Process| web.image.is_none() && (spec.app_image().config.is_some() || web.command.is_empty());
         spec.processes.get(validate::WEB).is_some_and(is_own) && !spec.app_image().processes.contains_key(validate::WEB)
     };
     Past {
@@ -233,11 +275,10 @@ pub(super) fn rollout(pass: &Pass<'_>) -> Rollout {
 fn settings(pass: &Pass<'_>, image: &Image, past: Past) -> BTreeMap<String, Process> {
     let mut settings = pass.app.spec.processes.clone();
     settings.retain(|name, process| {
-        let is_bare = Process { replicas: None, size: None, ..process.clone() } == Process::default();
         let has_run = pass.releases.iter().any(|release| release.spec.processes.contains_key(name));
         image.processes.contains_key(name)
             || (name == validate::WEB && (image.processes.is_empty() || past.implied_web(image).is_some()))
-            || !(is_bare && has_run)
+            || !(validate::is_bare(process) && has_run)
     });
     settings
 }
@@ -267,10 +308,20 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         subject: subject.or_else(|| has_new_credentials(pass, &spec).then(|| renewal(pass, &public))),
         ..spec
     };
-    let spec = ReleaseSpec { default_env: default_env::resolve(pass, &spec), ..spec };
+    let variables = Environment::find_bound(pass, &spec.env_hash, &spec.bindings);
+    let variables = variables.unwrap_or_else(|| Environment::wanted(pass, &environment::config_vars(pass)));
+    let spec = ReleaseSpec { default_env: default_env::resolve_in(pass, &spec, &variables), ..spec };
+    let spec = match process_secrets::named(pass, spec, &variables) {
+        Ok(spec) => spec,
+        Err(state) => return state,
+    };
     let mut metadata = render::labelled(pass.metadata(project::release(pass.name, number)), label::RELEASE, number);
     if !public.is_empty() {
         metadata.annotations.get_or_insert_default().insert(crate::bindings::PUBLIC_VARS.into(), public.join(","));
+    }
+    let kept = kept_images::names(pass, &spec);
+    if !kept.is_empty() {
+        metadata.annotations.get_or_insert_default().insert(annotation::KEPT_IMAGES.into(), kept.join(","));
     }
     Commit::write(commit.as_ref(), &mut metadata);
     rehearsals::stamp(pass, &spec, &mut metadata);

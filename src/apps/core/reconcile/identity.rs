@@ -2,7 +2,7 @@
 
 use super::context::{Pass, Step, ask};
 use super::environment::Environment;
-use super::{Question, environment};
+use super::{Question, environment, process_users};
 use crate::api::ReleaseSpec;
 use crate::validate::Problem;
 use crate::{mounts, root};
@@ -14,8 +14,12 @@ const HOME: &str = "HOME";
 pub(super) fn decide(pass: &Pass<'_>, spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
     let latest = pass.releases.last().map(|release| &release.spec);
     let variables = Environment::wanted(pass, &environment::config_vars(pass));
-    Ok(with_user(pass, spec)?
-        .and_then(|spec| mounts::check(pass.name, &spec, latest, &variables.texts()).map(|()| spec)))
+    let of_app = if spec.is_imageless() { Ok(spec) } else { with_user(pass, spec)? };
+    let decided = match of_app {
+        Ok(spec) => process_users::decide(pass, spec)?,
+        refused => refused,
+    };
+    Ok(decided.and_then(|spec| mounts::check(pass.name, &spec, latest, &variables.texts()).map(|()| spec)))
 }
 
 fn with_user(pass: &Pass<'_>, mut spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {

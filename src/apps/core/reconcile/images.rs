@@ -1,9 +1,11 @@
 //! The image that the App asks for: built, or pinned.
 
+use std::collections::BTreeMap;
+
 use bko_base::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
-use super::{Observed, Question, Unavailable, Write, connection, openness, source_file, support};
+use super::{ImageQuery, Observed, Question, Unavailable, Write, connection, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::{Config, REGISTRY};
 use crate::connection::{SOURCE, follows, is_held};
@@ -14,7 +16,7 @@ use crate::validate::{ARCHITECTURES, Problem};
 use crate::{image, no_cache, promotion, render};
 
 /// Before an image that is missing or unusable is looked at again, in seconds.
-const RECHECK: u64 = 300;
+pub(super) const RECHECK: u64 = 300;
 /// Before a registry or a Git server that failed is asked again.
 pub(super) const RETRY: u64 = 15;
 
@@ -60,6 +62,12 @@ pub(super) fn inspect(pass: &Pass<'_>, reference: &str, secret: Option<&String>)
     if let Some(answer) = pass.observed.answers.images.get(reference) {
         return Ok(answer.clone());
     }
+    let ImageQuery { reference, credentials, .. } = query(pass, reference, secret);
+    ask(Question::Image { reference, credentials })
+}
+
+/// The question about an image, with the logins that may open it.
+pub(super) fn query(pass: &Pass<'_>, reference: &str, secret: Option<&String>) -> ImageQuery {
     let named = secret.and_then(|name| pass.secret_text(name, support::DOCKER_CONFIG));
     let mut logins =
         Vec::from_iter([support::credentials(pass, &User::Pull(pass.id.clone()))].into_iter().chain(named));
@@ -67,17 +75,32 @@ pub(super) fn inspect(pass: &Pass<'_>, reference: &str, secret: Option<&String>)
     if secret.is_some_and(|name| name == credentials::SECRET) {
         logins.reverse();
     }
-    ask(Question::Image { reference: reference.to_owned(), credentials: logins })
+    ImageQuery { reference: reference.to_owned(), user: None, credentials: logins }
 }
 
-/// The same of an image that a person has named.
+/// Inspects an image that a person has named.
 pub(super) fn look_up(pass: &Pass<'_>, reference: &str, secret: Option<&String>) -> Step<Result<Image, Unavailable>> {
-    // A node that has another project's image would run it without asking the registry.
-    let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
-    if path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path)) {
-        return Ok(Err(Unavailable::Missing("the image belongs to another project".into())));
+    refusal(pass, reference).map_or_else(|| inspect(pass, reference, secret), |why| Ok(Err(why)))
+}
+
+/// The same for several images, in one question. The answers are in the order of the queries.
+pub(super) fn look_up_all(pass: &Pass<'_>, queries: &[ImageQuery]) -> Step<Vec<Result<Image, Unavailable>>> {
+    let (mut answers, mut open) = (Vec::new(), BTreeMap::new());
+    for query in queries {
+        let known = pass.observed.answers.images.get(&query.key()).cloned();
+        match refusal(pass, &query.reference).map(Err).or(known) {
+            Some(answer) => answers.push(answer),
+            None => drop(open.insert(query.key(), query.clone())),
+        }
     }
-    inspect(pass, reference, secret)
+    if open.is_empty() { Ok(answers) } else { ask(Question::Images(open.into_values().collect())) }
+}
+
+/// A node that has another project's image would run it without asking the registry.
+fn refusal(pass: &Pass<'_>, reference: &str) -> Option<Unavailable> {
+    let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
+    let is_foreign = path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path));
+    is_foreign.then(|| Unavailable::Missing("the image belongs to another project".into()))
 }
 
 fn stored(pass: &Pass<'_>, kind: CredentialKind) -> impl Iterator<Item = Login> + use<> {

@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::context::{Pass, State, Step, Stop};
 use super::{
     Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, exits, held_release,
-    new_volumes, openness, rehearsal_request, rehearsals, releases, restored, rollback, rollout, route, scaling,
-    schedules, standby, status, support, volumes, workloads,
+    kept_images, new_volumes, openness, rehearsal_request, rehearsals, releases, restored, rollback, rollout, route,
+    scaling, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -136,6 +136,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     exits::record(pass);
     connection::observe(pass);
     bindings::observe(pass)?;
+    kept_images::explain_failure(pass);
     let are_releases_current = releases::tell(pass);
     let mut objects = support::objects(pass);
     workloads::keep(pass, &objects);

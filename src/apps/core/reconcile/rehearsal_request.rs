@@ -16,8 +16,8 @@ use super::context::{Pass, State, Step, ask, hash, owns};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Origin};
 use super::{
-    Question, Unavailable, Write, bindings, config_vars, default_env, desired, identity, rehearsals, schedules,
-    source_file,
+    Question, Unavailable, Write, bindings, config_vars, default_env, desired, identity, process_images,
+    process_secrets, rehearsals, schedules, source_file,
 };
 use crate::api::{
     App, AppPhase, Basis, Build, BuildPhase, BuildSpec, DryRunAnswer, REHEARSING, Release, ReleaseSpec, annotation,
@@ -164,14 +164,19 @@ fn create_rehearsal(pass: &mut Pass<'_>, deploy: &RehearsalRequest, origin: Orig
     if pass.observed.answers.addons.is_none() {
         return ask(Question::Addons);
     }
+    if let Err(state) = process_images::look_up(pass)? {
+        return Ok(state);
+    }
     let (spec, environment) = match candidate(pass, deploy, origin) {
         Ok(found) => found,
         Err(state) => return Ok(state),
     };
-    let spec = match identity::decide(pass, spec)? {
+    let decided = identity::decide(pass, spec)?.map_err(State::from);
+    let spec = match decided.and_then(|spec| process_secrets::named(pass, spec, &environment)) {
         Ok(spec) => spec,
-        Err(problem) => return Ok(problem.into()),
+        Err(state) => return Ok(state),
     };
+    process_secrets::keep(pass, &spec, &environment);
     let mut secret = environment.secret(&Release::new("", spec.clone()));
     let mut annotations = secret.metadata.annotations.take().unwrap_or_default();
     annotations.insert(annotation::DRY_RUN.into(), deploy.request.clone());

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::cancel::CANCELLED;
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, owns};
 use super::environment::Environment;
-use super::{Write, rehearsals, status};
+use super::{Write, process_secrets, rehearsals, status};
 use crate::api::{Reason, Release, ReleasePhase, RollbackAnswer};
 use crate::validate::{Problem, RELEASE};
 
@@ -19,6 +19,7 @@ pub(super) fn count<'a>(pass: &mut Pass<'a>) -> Option<&'a Release> {
     let release = pass.releases.last().copied().filter(|last| Some(last.spec.number) > pass.status.latest_release)?;
     let new = &release.spec;
     pass.status.latest_release = Some(new.number);
+    pass.status.pending_images.clear();
     if new.reason == Reason::Rollback {
         pass.status.rollback = Some(RollbackAnswer { request: new.basis.rollback.clone(), refusal: None });
     }
@@ -88,8 +89,12 @@ fn tell_if(pass: &mut Pass<'_>, release: &Release, is_due: fn(ReleasePhase) -> b
     pass.write(Write::status(&Release { status: Some(status), ..release.clone() }));
 }
 
-/// Whether a release's Secret is there, and holds what the release says.
+/// Whether the Secrets of a release and of its processes are there, and hold what the release says.
 pub(super) fn has_secret(pass: &Pass<'_>, release: &Release) -> bool {
+    has_environment(pass, release) && process_secrets::exist(pass, &release.spec)
+}
+
+fn has_environment(pass: &Pass<'_>, release: &Release) -> bool {
     let secret = pass.secret(&release.spec.env_secret).filter(|secret| owns(&release.metadata, &secret.metadata));
     secret.is_some_and(|secret| Environment::of(secret).hash(pass) == release.spec.env_hash)
 }
@@ -115,6 +120,10 @@ pub(super) fn keep_secrets(pass: &mut Pass<'_>) -> Option<Problem> {
             lost = lost.or((number == live).then(|| lost_secret(release)));
             continue;
         };
+        process_secrets::keep(pass, &release.spec, &environment);
+        if has_environment(pass, release) {
+            continue;
+        }
         if let Some(other) = pass.secret(&release.spec.env_secret) {
             pass.delete(other);
         }
@@ -146,7 +155,7 @@ pub(super) fn prune(pass: &mut Pass<'_>) -> Step {
             pass.delete(job);
         }
     }
-    Ok(())
+    process_secrets::prune(pass)
 }
 
 /// Deletes the release command of a release that is over, unless it has started. It would hold back the next release,

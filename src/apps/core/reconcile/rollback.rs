@@ -4,8 +4,11 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
-use super::{Unavailable, bindings, config_vars, desired, images, openness, quota, sizes, status, volumes};
-use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
+use super::{
+    Unavailable, bindings, config_vars, default_env, desired, images, kept_images, openness, process_secrets, quota,
+    sizes, status, volumes,
+};
+use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, WITH_IMAGES, annotation};
 use crate::restore_point::Moves;
 
 /// Answers the annotation, if it is new. Returns what goes on for it.
@@ -17,8 +20,10 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if request.is_empty() || pass.status.rollback.as_ref().is_some_and(|answer| answer.request == request) {
         return Ok(None);
     }
-    let ((old, environment), moves) = match Moves::read(request).and_then(|(to, moves)| Ok((choose(pass, to)?, moves)))
-    {
+    let chosen = Moves::read(request).and_then(|(to, moves)| {
+        Ok((choose(pass, to.trim_end_matches(WITH_IMAGES))?, moves, to.ends_with(WITH_IMAGES)))
+    });
+    let ((old, environment), moves, with_images) = match chosen {
         Ok(found) => found,
         Err(why) => return refuse(pass, request, why),
     };
@@ -28,13 +33,14 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if let Some(why) = crate::bindings::check(&of_app).err().filter(|_| is_moving) {
         return refuse(pass, request, format!("bindings: {why}"));
     }
-    let (number, reference) = (old.spec.number, &old.spec.app_image().reference);
-    match images::inspect(pass, reference, old.spec.pull_secret.as_ref())? {
-        Ok(_) => {}
-        Err(Unavailable::Missing(why)) => {
+    let number = old.spec.number;
+    let content = if with_images { old.spec.clone() } else { kept_images::keep_in(pass, &old.spec) };
+    match unavailable_image(pass, &content)? {
+        None => {}
+        Some((reference, Unavailable::Missing(why))) => {
             return refuse(pass, request, format!("the image of v{number}, {reference}, no longer exists: {why}"));
         }
-        Err(Unavailable::Away(why)) => {
+        Some((_, Unavailable::Away(why))) => {
             pass.again(images::RETRY);
             let message = format!("cannot check the image of v{number}: {why}");
             return Ok(Some(State::new(AppPhase::Pending, "RegistryUnavailable", message)));
@@ -52,9 +58,13 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let basis = Basis { rollback: request.to_owned(), bindings: bound.basis, ..basis };
     let environment = environment.with_bound(pass, &bound.values);
     let env_hash = environment.hash(pass);
-    let spec = ReleaseSpec { basis, env_hash, reason: Reason::Rollback, rollback_to: Some(number), ..old.spec.clone() };
+    let spec = ReleaseSpec { basis, env_hash, reason: Reason::Rollback, rollback_to: Some(number), ..content };
     let spec = ReleaseSpec { bindings: wanted, ..spec };
-    if let Some(state) = config_vars::unfilled(pass, &spec, &environment, config_vars::GOES_ON) {
+    let unfilled = config_vars::unfilled(pass, &spec, &environment, config_vars::GOES_ON).or_else(|| {
+        let default_env = default_env::resolve_in(pass, &spec, &environment);
+        process_secrets::named(pass, ReleaseSpec { default_env, ..spec.clone() }, &environment).err()
+    });
+    if let Some(state) = unfilled {
         return refuse(pass, request, format!("v{number} cannot run: {}", state.message));
     }
     // Only now, since after a refusal the new bindings would release the latest image, which may have done the damage.
@@ -64,6 +74,22 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     sizes::drop_failed(pass, &old.spec)?;
     restore(pass, &config);
     Ok(Some(desired::create(pass, spec)))
+}
+
+/// An image of the rollback that its registry does not confirm. A process's own is not checked if it runs already.
+fn unavailable_image(pass: &Pass<'_>, spec: &ReleaseSpec) -> Step<Option<(String, Unavailable)>> {
+    let reference = &spec.app_image().reference;
+    if !spec.is_imageless()
+        && let Err(why) = images::inspect(pass, reference, spec.pull_secret.as_ref())?
+    {
+        return Ok(Some((reference.clone(), why)));
+    }
+    let running = pass.release(pass.status.live_release).map(|live| live.spec.images()).unwrap_or_default();
+    let pins = spec.resolved.values().filter_map(|resolved| resolved.pinned.as_ref());
+    let others = pins.filter(|pinned| running.iter().all(|image| image.reference != pinned.image.reference));
+    let queries = Vec::from_iter(others.map(|it| images::query(pass, &it.image.reference, it.pull_secret.as_ref())));
+    let answers = images::look_up_all(pass, &queries)?;
+    Ok(queries.into_iter().zip(answers).find_map(|(query, answer)| Some((query.reference, answer.err()?))))
 }
 
 fn refuse<T>(pass: &mut Pass<'_>, request: &str, why: String) -> Step<T> {

@@ -51,6 +51,8 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
     };
     let over = quota::check(pass, &release.spec.processes).err();
     for (name, process) in release.spec.processes.iter().filter(|(name, _)| *name != RELEASE) {
+        let release = super::kept_images::release_of(pass, release, name);
+        let process = release.spec.processes.get(name).unwrap_or(process);
         let metadata = render::labelled(pass.metadata(project::workload(pass.name, name)), label::PROCESS, name);
         // All processes of a preview sleep with `web`.
         let of_others = Dormancy { is_down: of_web.is_down && pass.preview.is_some(), ..Dormancy::default() };

@@ -3,17 +3,20 @@
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{PodSpec, Sysctl};
 
-use crate::api::{ReleaseSpec, RunAs};
+use crate::api::{Process, ReleaseSpec, RunAs};
 
 /// What a stock server does as root: it prepares folders, becomes another user, and signals that user's processes.
 const CAPABILITIES: [&str; 7] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
 
-pub(super) fn apply(pod: &mut PodSpec, release: &ReleaseSpec) {
+/// What root also has in a process with its own image. Of Docker's defaults, only `MKNOD` and `NET_RAW` are missing.
+const FURTHER_CAPABILITIES: [&str; 5] = ["AUDIT_WRITE", "FSETID", "SETFCAP", "SETPCAP", "SYS_CHROOT"];
+
+pub(super) fn apply(pod: &mut PodSpec, release: &ReleaseSpec, name: &str, process: &Process) {
     if release.rollout.is_some() {
         let sysctl = Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() };
         pod.security_context.get_or_insert_default().sysctls = Some(vec![sysctl]);
     }
-    let Some(user) = &release.run_as else { return };
+    let Some(user) = release.run_as_of(name) else { return };
     let context = pod.security_context.get_or_insert_default();
     (context.run_as_user, context.run_as_group) = (Some(user.uid.into()), user.gid.map(i64::from));
     context.run_as_non_root = Some(user.uid != 0);
@@ -22,7 +25,24 @@ pub(super) fn apply(pod: &mut PodSpec, release: &ReleaseSpec) {
         let capabilities = container.security_context.get_or_insert_default().capabilities.get_or_insert_default();
         capabilities.add = Some(CAPABILITIES.map(str::to_owned).into());
     }
-    home(pod, user);
+    if process.image.is_some() {
+        as_in_docker(pod, user);
+    }
+    if !process.env.contains_key("HOME") {
+        home(pod, user);
+    }
+}
+
+/// Adds what stock images expect, as far as the project's level of Pod Security admits it.
+fn as_in_docker(pod: &mut PodSpec, user: &RunAs) {
+    for container in &mut pod.containers {
+        let context = container.security_context.get_or_insert_default();
+        // Programs such as `sudo` and `postdrop` change their user or group when they start.
+        context.allow_privilege_escalation = Some(user.allowed);
+        // Linux does not start a program with this file capability, such as Caddy, in a container that lacks it.
+        let further: &[&str] = if user.allowed { &FURTHER_CAPABILITIES } else { &["NET_BIND_SERVICE"] };
+        context.capabilities.get_or_insert_default().add.get_or_insert_default().extend(parts::strings(further));
+    }
 }
 
 fn home(pod: &mut PodSpec, user: &RunAs) {

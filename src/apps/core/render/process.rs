@@ -15,11 +15,11 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::{await_addons, identity, labelled, labels, owned_by, probe, pull, requirements, selector};
-use crate::api::{App, Autoscale, MANAGER, Process, Release, label};
-use crate::config::Config;
+use super::{await_addons, identity, labelled, labels, own_settings, owned_by, probe, pull, requirements, selector};
+use crate::api::{App, Autoscale, MANAGER, Process, Release, annotation, label};
+use crate::config::{Config, REGISTRY};
 use crate::quantity::seconds;
-use crate::validate::{self, RELEASE, WEB};
+use crate::validate::{self, OWN_START_SECONDS, RELEASE, WEB};
 use crate::{command, project, schedule};
 
 /// From SIGTERM to SIGKILL, unless `stopTimeout` is set.
@@ -30,6 +30,10 @@ const SPARE_SECONDS: i64 = 60;
 const START_SECONDS: i32 = 30;
 /// Without a health check and a watch, an instance counts as well once it has run so long.
 const UNCHECKED_SECONDS: i32 = 5;
+/// Failed checks restart a process with its own image only after so long. Docker never restarts it for them.
+const LEAST_UNHEALTHY_SECONDS: i32 = 60;
+/// The process type of a one-off command.
+const RUN: &str = "run";
 /// The name of a process's port. Services use it, so that a new port loses no request during its rollout.
 pub(super) const PORT: &str = "http";
 
@@ -47,13 +51,14 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
         ("SHPYRD_RELEASE", Some(number.clone())),
     ];
     let set = platform.into_iter().filter_map(|(name, value)| Some(parts::variable(name, value?)));
+    let (has_own_image, pull_secret) = (process.image.is_some(), spec.pull_secret_of(name));
     let run = pod::Process {
         name: name.to_owned(),
         command: process.command.clone(),
-        env: set.chain(spec.default_env.of(name)).collect(),
+        env: if has_own_image { Vec::new() } else { set.chain(spec.default_env.of(name)).collect() },
         resources: process.resources.as_ref().map(requirements),
         grace_seconds: stop_seconds(process),
-        pull_secrets: [project::PULL_SECRET.to_owned()].into_iter().chain(spec.pull_secret.clone()).collect(),
+        pull_secrets: [project::PULL_SECRET.to_owned()].into_iter().chain(pull_secret.cloned()).collect(),
         non_root: true,
         ..pod::Process::default()
     };
@@ -61,21 +66,40 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
     let mut pod = spec.image_of(name).reference.parse().map(|image| pod::spec(image, run)).unwrap_or_default();
     for container in &mut pod.containers {
         let secret_ref = Some(SecretEnvSource { name: spec.env_secret.clone(), optional: None });
-        container.env_from = Some(vec![EnvFromSource { secret_ref, ..EnvFromSource::default() }]);
+        container.env_from = (!has_own_image).then(|| vec![EnvFromSource { secret_ref, ..EnvFromSource::default() }]);
         container.args = Some(process.args.clone()).filter(|args| !args.is_empty());
     }
     if let [only] = spec.image_of(name).architectures.as_slice() {
         pod.node_selector = Some(labels(&[("kubernetes.io/arch", only)]));
     }
     mount(&mut pod, process, identity::volume_group(spec));
-    identity::apply(&mut pod, spec);
+    let own_secret = spec.resolved.get(name).and_then(|resolved| resolved.secret.as_deref());
+    own_settings::apply(&mut pod, process, own_secret.unwrap_or_default());
+    identity::apply(&mut pod, spec, name, process);
+    let awaits_pull_secrets = match has_own_image {
+        true => pull_secret.is_some() || spec.image_of(name).reference.starts_with(REGISTRY),
+        false => release.awaits_pull_secrets(),
+    };
     // That volume is a tmpfs, which Linux maps into a user namespace only from 6.3.
-    if release.awaits_pull_secrets() && pod.host_users != Some(false) {
+    if awaits_pull_secrets && pod.host_users != Some(false) {
         pull::await_secrets(&mut pod);
     }
-    let pairs =
-        [(label::APP, &*spec.app), (label::PROCESS, name), (label::RELEASE, &number), (label::MANAGED_BY, MANAGER)];
-    (ObjectMeta { labels: Some(labels(&pairs)), ..ObjectMeta::default() }, pod)
+    (pod_metadata(release, name), pod)
+}
+
+fn pod_metadata(release: &Release, name: &str) -> ObjectMeta {
+    let spec = &release.spec;
+    let pairs = [(label::APP, &*spec.app), (label::PROCESS, name), (label::MANAGED_BY, MANAGER)];
+    let metadata = ObjectMeta { labels: Some(labels(&pairs)), ..ObjectMeta::default() };
+    if !own_settings::outlasts_release(spec, name) {
+        return labelled(metadata, label::RELEASE, spec.number);
+    }
+    // Nothing else would let `app restart` replace these pods.
+    let restart = spec.basis.restart.as_str();
+    ObjectMeta {
+        annotations: (!restart.is_empty()).then(|| labels(&[(annotation::RESTARTED_AT, restart)])),
+        ..metadata
+    }
 }
 
 fn mount(pod: &mut PodSpec, process: &Process, group: Option<i64>) {
@@ -103,7 +127,7 @@ fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
         let http_headers = health.host.as_deref().map(probe::headers);
         probe.http_get = Some(HTTPGetAction { path: health.path, port, http_headers, ..HTTPGetAction::default() });
     } else if !health.command.is_empty() {
-        probe.exec = Some(ExecAction { command: Some(health.command) });
+        probe.exec = Some(ExecAction { command: Some(own_settings::check_command(health.command, process)) });
     } else if process.port.is_some() && !health.disabled {
         probe.tcp_socket = Some(TCPSocketAction { port, host: None });
     } else {
@@ -113,9 +137,10 @@ fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
     let every = |period: i32, failures: i32| {
         Some(Probe { period_seconds: Some(period.max(1)), failure_threshold: Some(failures.max(1)), ..probe.clone() })
     };
-    container.startup_probe = every(1, grace);
+    let least = if process.image.is_some() { LEAST_UNHEALTHY_SECONDS } else { 0 };
+    container.startup_probe = every(1, grace.max(least));
     container.readiness_probe = every(interval, 3);
-    container.liveness_probe = every(interval, 6);
+    container.liveness_probe = every(interval, (2 + (least - 1) / interval.max(1)).max(6));
     if health.tcp && probe.exec.is_some() {
         let port = TCPSocketAction { port: IntOrString::String(PORT.into()), host: None };
         container.readiness_probe =
@@ -159,7 +184,11 @@ pub(crate) fn deployment(metadata: ObjectMeta, release: &Release, name: &str, re
             container.lifecycle = (delay > 0).then(|| Lifecycle { pre_stop: Some(sleep), ..Lifecycle::default() });
             let port = |container_port| ContainerPort { name: Some(PORT.into()), container_port, ..Default::default() };
             container.ports = process.port.map(|number| vec![port(number)]);
-            let is_checked = probe(container, &process, seconds(limits.deadline.as_ref(), 0).max(START_SECONDS));
+            let start = match process.image {
+                Some(_) => OWN_START_SECONDS,
+                None => seconds(limits.deadline.as_ref(), 0).max(START_SECONDS),
+            };
+            let is_checked = probe(container, &process, start);
             let watch = seconds(limits.watch.as_ref(), if is_checked { 0 } else { UNCHECKED_SECONDS });
             spec.min_ready_seconds = (watch > 0).then_some(watch);
         }
@@ -216,18 +245,34 @@ pub(crate) fn release_job(release: &Release, config: &Config) -> Job {
 }
 
 /// A pod that runs a command with a release's image and environment, for an hour at most. It has the size of `web`,
-/// or of the first process type, and no volume. One word with spaces is a line for a shell.
+/// or of the first process type, and no volume. One word with spaces is a line for a shell. If every process has its
+/// own image, the pod is like those of `web` or of the first process type.
 pub fn one_off(release: &Release, command: Vec<String>) -> Pod {
     let processes = &release.spec.processes;
-    let resources = processes.get(WEB).or(processes.values().next()).and_then(|process| process.resources.clone());
+    match processes.get_key_value(WEB).or(processes.first_key_value()) {
+        Some((name, main)) if release.spec.is_imageless() => one_off_like(release, name, main, command),
+        main => {
+            let resources = main.and_then(|(_, process)| process.resources.clone());
+            one_off_like(release, RUN, &Process { resources, ..Process::default() }, command)
+        }
+    }
+}
+
+fn one_off_like(release: &Release, name: &str, process: &Process, command: Vec<String>) -> Pod {
     let mut command = command::literal(&command);
     if matches!(command.as_slice(), [line] if line.contains(char::is_whitespace)) {
         command.splice(..0, [command::SHELL.into(), "-c".into()]);
     }
-    if let Some(config) = release.spec.app_image().config.as_ref().filter(|_| release.spec.image_defaults) {
+    // The entrypoint of a process's own image usually starts that image's server.
+    let has_entrypoint = release.spec.image_defaults && process.image.is_none();
+    if let Some(config) = release.spec.app_image().config.as_ref().filter(|_| has_entrypoint) {
         command = command::entered(config, command);
     }
-    let (template, spec) = pod(release, "run", &Process { command, resources, ..Process::default() });
+    let process = Process { command, args: Vec::new(), port: None, volumes: Vec::new(), ..process.clone() };
+    let (_, mut spec) = pod(release, name, &process);
+    // With the labels of the process, its Service would send requests to this pod.
+    let template = pod_metadata(release, RUN);
+    spec.containers.iter_mut().for_each(|container| container.name = RUN.into());
     let metadata = ObjectMeta {
         name: None,
         generate_name: Some(format!("{}-run-", release.spec.app)),

@@ -3,8 +3,8 @@
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::awaited;
 use super::process::{self, Pace};
+use super::{awaited, own_settings};
 use crate::api::{App, Release};
 use crate::config::Config;
 use crate::validate::RELEASE;
@@ -44,5 +44,6 @@ pub fn detach(pod: &mut PodSpec, release: &Release, config: &Config) -> bool {
             volume.empty_dir = Some(EmptyDirVolumeSource::default());
         }
     }
+    own_settings::follow_rehearsal(pod, &release.spec);
     awaited::place(pod, release, config)
 }

@@ -106,6 +106,7 @@ fn resources(name: &str, process: &Process, config: &Config, is_sparing: bool) -
 
 /// A process with its resources resolved, and with the name of its size if they are that size's.
 pub(crate) fn sized(name: &str, given: Process, config: &Config, is_sparing: bool) -> Result<Process, Problem> {
+    let given = super::own_image::with_default_resources(given, config);
     let named = named_size(given.size.as_ref(), config);
     let size = given.resources.is_none().then(|| named.unwrap_or(&config.default_size).clone());
     Ok(Process { size, resources: Some(resources(name, &given, config, is_sparing)?), ..given })

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use bko_base::value::did_you_mean;
 
+use super::own_image::WEB_PORT;
 use super::{Problem, RELEASE, WEB, defaults, sized};
 use crate::api::{Image, Process};
 use crate::config::Config;
 use crate::{command, launcher};
 
-const WEB_PORT: i32 = 8080;
-
 type Settings = BTreeMap<String, Process>;
+type Commands = BTreeMap<String, Vec<String>>;
 
 /// Whether a Procfile has this type for people to run, and not as a service.
 pub(crate) fn is_run_by_hand(name: &str) -> bool {
@@ -20,6 +20,11 @@ pub(crate) fn is_run_by_hand(name: &str) -> bool {
 
 fn has_own(process: &Process) -> bool {
     !process.command.is_empty() || !process.args.is_empty()
+}
+
+/// Whether a process has only what `app scale` and `app resize` set.
+pub(crate) fn is_bare(process: &Process) -> bool {
+    Process { replicas: None, size: None, ..process.clone() } == Process::default()
 }
 
 /// What earlier releases mean for the next.
@@ -35,7 +40,7 @@ pub(crate) struct Past {
 }
 
 /// The process types of an app's first release: those of the image, and those of the App that have a command.
-/// Where the image names none that lasts, its own command is `web`.
+/// Where the image names none that lasts, its own command is `web`. Types with their own image are left out.
 ///
 /// # Errors
 /// `UnknownProcess`, `TwoWebPorts`, or a size that is wrong.
@@ -76,11 +81,18 @@ impl Past {
         (wanted || settings.contains_key(WEB)).then(Vec::new)
     }
 
-    fn commands(self, settings: &Settings, image: &Image) -> Result<BTreeMap<String, Vec<String>>, Problem> {
+    /// Beside processes with their own image, one of any name may run the image's own command, as in Compose.
+    fn commands(self, settings: &Settings, image: &Image, is_stack: bool) -> Result<Commands, Problem> {
+        let runs_default = |name: &str, process: &Process| {
+            let is_service = name != WEB && name != RELEASE && !has_own(process) && !is_bare(process);
+            is_stack && image.processes.is_empty() && is_service
+        };
         let mut commands = image.processes.clone();
-        commands.extend(self.web(settings, image).map(|command| (WEB.to_owned(), command)));
+        if settings.contains_key(WEB) || !settings.iter().any(|(name, process)| runs_default(name, process)) {
+            commands.extend(self.web(settings, image).map(|command| (WEB.to_owned(), command)));
+        }
         for (name, process) in settings {
-            if has_own(process) {
+            if has_own(process) || runs_default(name, process) {
                 commands.insert(name.clone(), process.command.clone());
             } else if !commands.contains_key(name) {
                 let known = commands.keys().map(String::as_str);
@@ -97,7 +109,10 @@ impl Past {
 
     /// As [`resolve`], for any release.
     pub(crate) fn resolve(self, settings: &Settings, image: &Image, config: &Config) -> Result<Settings, Problem> {
-        let (commands, mut all) = (self.commands(settings, image)?, BTreeMap::new());
+        let (with_image, settings): (Settings, Settings) =
+            settings.clone().into_iter().partition(|(_, process)| process.image.is_some());
+        let (mut commands, mut all) = (self.commands(&settings, image, !with_image.is_empty())?, BTreeMap::new());
+        commands.retain(|name, _| !with_image.contains_key(name));
         let said = image.config.as_ref().filter(|_| self.image_defaults);
         let taken: Vec<i32> = settings.values().filter_map(|process| process.port).collect();
         let web_port = said.and_then(|said| defaults::port(said, &taken, self.web_port)).unwrap_or(WEB_PORT);
@@ -208,6 +223,15 @@ mod tests {
         assert_eq!(types(json!({"worker": {"command": ["x"]}, "web": {}}), &[]), "web worker");
         assert_eq!(types(json!({"wroker": {"replicas": 2}}), &["worker"]), "UnknownProcess");
         assert_eq!(types(json!({"admin": {"port": 8080}}), &["web", "admin"]), "TwoWebPorts");
+    }
+
+    #[test]
+    fn beside_other_images_a_process_of_any_name_runs_the_command_of_the_app() {
+        let (server, other) = (image(json!({"Cmd": ["serve"]}), json!({})), json!({"image": "i", "port": 8080}));
+        assert_eq!(types(NEW, json!({"db": other}), &server), "web");
+        assert_eq!(types(NEW, json!({"web": other, "api": {"port": 8080}}), &server), "api");
+        assert_eq!(types(NEW, json!({"db": other, "api": {"port": 8000}}), &server), "api");
+        assert_eq!(types(NEW, json!({"db": other, "wroker": {"replicas": 2}}), &server), "UnknownProcess");
     }
 
     #[test]

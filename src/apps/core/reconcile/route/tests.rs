@@ -15,6 +15,7 @@ mod paused;
 mod policies;
 mod policy_wait;
 mod previews;
+mod process_images;
 mod promotion;
 mod pull;
 mod rehearsal_request;
@@ -132,6 +133,9 @@ impl World {
                     let config = json!({"config": {"User": "1000", "Cmd": ["serve"]}});
                     let found = describe(reference.clone(), &config, vec!["amd64".into()]);
                     answers.images.insert(reference, Ok(found));
+                }
+                Question::Images(queries) if !self.is_registry_slow => {
+                    answers.images.extend(queries.iter().map(|query| (query.key(), Ok(process_images::found(query)))));
                 }
                 other => panic!("{other:?}"),
             }

@@ -1,0 +1,176 @@
+//! What a process brings of its own into its pods: variables, files, a working folder and shared memory.
+
+use std::collections::BTreeSet;
+
+use bko_workload::parts;
+use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, KeyToPath, PodSpec, SecretVolumeSource, Volume, VolumeMount};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+
+use crate::api::{Binding, Process, ReleaseSpec};
+use crate::validate::RELEASE;
+use crate::{command, template};
+
+const FILES: &str = "bko-files";
+const SHARED_MEMORY: &str = "bko-shm";
+
+/// A text that goes into the Secret of a process.
+pub(crate) struct SecretEntry<'a> {
+    pub(crate) key: String,
+    /// The name of the variable, or the path of the file.
+    pub(crate) name: &'a str,
+    pub(crate) text: &'a str,
+    pub(crate) is_variable: bool,
+    pub(crate) is_template: bool,
+}
+
+/// What the Secret of a process is made of. A variable without `$` is no secret, since the App shows it.
+pub(crate) fn secret_entries(process: &Process) -> Vec<SecretEntry<'_>> {
+    let mut entries = Vec::new();
+    for (index, (name, text)) in process.env.iter().enumerate().filter(|(_, (_, text))| is_template(text)) {
+        entries.push(SecretEntry { key: variable_key(index), name, text, is_variable: true, is_template: true });
+    }
+    for (index, file) in process.files.iter().enumerate() {
+        let (name, text) = (file.path.as_str(), file.content.as_str());
+        entries.push(SecretEntry { key: file_key(index), name, text, is_variable: false, is_template: file.expand });
+    }
+    entries
+}
+
+fn is_template(text: &str) -> bool {
+    text.contains('$')
+}
+
+fn variable_key(index: usize) -> String {
+    format!("variable-{index}")
+}
+
+fn file_key(index: usize) -> String {
+    format!("file-{index}")
+}
+
+/// Whether the pods of a process go on through releases that do not change it, and so may not mention a release.
+pub(super) fn outlasts_release(release: &ReleaseSpec, name: &str) -> bool {
+    name != RELEASE && release.processes.get(name).is_some_and(|process| process.image.is_some())
+}
+
+/// `secret` is the name of the process's Secret.
+pub(super) fn apply(pod: &mut PodSpec, process: &Process, secret: &str) {
+    let Some(container) = pod.containers.first_mut() else { return };
+    container.working_dir.clone_from(&process.working_dir);
+    for (index, (name, text)) in process.env.iter().enumerate() {
+        let env = container.env.get_or_insert_default();
+        env.retain(|default| default.name != *name);
+        env.push(match is_template(text) {
+            true => parts::secret_variable(name, secret, &variable_key(index)),
+            false => parts::variable(name, text),
+        });
+    }
+    let mut items = Vec::new();
+    for (index, file) in process.files.iter().enumerate() {
+        let mount = VolumeMount { sub_path: Some(file_key(index)), ..parts::read_only_mount(FILES, &file.path) };
+        container.volume_mounts.get_or_insert_default().push(mount);
+        let mode = Some(if file.executable { 0o755 } else { 0o644 });
+        items.push(KeyToPath { key: file_key(index), path: file_key(index), mode });
+    }
+    if !items.is_empty() {
+        let source = SecretVolumeSource { secret_name: Some(secret.into()), items: Some(items), ..Default::default() };
+        pod.volumes.get_or_insert_default().push(Volume {
+            name: FILES.into(),
+            secret: Some(source),
+            ..Volume::default()
+        });
+    }
+    if let Some(size) = &process.shared_memory {
+        container.volume_mounts.get_or_insert_default().push(parts::mount(SHARED_MEMORY, "/dev/shm"));
+        let source = EmptyDirVolumeSource { medium: Some("Memory".into()), size_limit: Some(Quantity(size.clone())) };
+        let volume = Volume { name: SHARED_MEMORY.into(), empty_dir: Some(source), ..Volume::default() };
+        pod.volumes.get_or_insert_default().push(volume);
+    }
+}
+
+/// The command of a health check. The kubelet would replace a `$(NAME)` whose value is in a Secret by nothing, so a
+/// shell fills those in. The other pieces are the shell's arguments, and so need no quoting.
+pub(super) fn check_command(words: Vec<String>, process: &Process) -> Vec<String> {
+    let is_in_secret = |name: &str| {
+        let is_for_shells = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        is_for_shells && process.env.get(name).is_some_and(|text| is_template(text))
+    };
+    let (mut script, mut pieces) = ("exec".to_owned(), Vec::new());
+    for word in &words {
+        script.push_str(" \"");
+        let mut rest = word.as_str();
+        while let Some((before, name, after)) = split_at_reference(rest, &is_in_secret) {
+            pieces.push(before.to_owned());
+            script.push_str(&format!("${{{}}}${{{name}}}", pieces.len()));
+            rest = after;
+        }
+        pieces.push(rest.to_owned());
+        script.push_str(&format!("${{{}}}\"", pieces.len()));
+    }
+    if pieces.len() == words.len() {
+        return words;
+    }
+    [command::SHELL.to_owned(), "-c".to_owned(), script, "sh".to_owned()].into_iter().chain(pieces).collect()
+}
+
+/// The text before the first `$(NAME)` with a wanted name, that name, and the text after it. `$$` starts none.
+fn split_at_reference<'a>(word: &'a str, is_wanted: &dyn Fn(&str) -> bool) -> Option<(&'a str, &'a str, &'a str)> {
+    let mut start = 0;
+    loop {
+        let at = start + word[start..].find('$')?;
+        let reference = word[at..].strip_prefix("$(").and_then(|rest| rest.split_once(')'));
+        if let Some((name, after)) = reference.filter(|(name, _)| is_wanted(name)) {
+            return Some((&word[..at], name, after));
+        }
+        start = at + if word[at..].starts_with("$$") { 2 } else { 1 };
+    }
+}
+
+/// Lets Kubernetes compose the variables that are made of an add-on's, so that they lead to a rehearsal's scratch
+/// servers. The process's Secret has the real credentials.
+pub(super) fn follow_rehearsal(pod: &mut PodSpec, release: &ReleaseSpec) {
+    let bound = release.bindings.iter().flat_map(Binding::variables);
+    let replaced = BTreeSet::from_iter(bound.chain(release.default_env.from.keys().cloned()));
+    for container in &mut pod.containers {
+        let Some(process) = release.processes.get(&container.name) else { continue };
+        for variable in container.env.iter_mut().flatten() {
+            let Some(text) = process.env.get(&variable.name) else { continue };
+            if template::names(text).iter().any(|name| replaced.contains(name)) {
+                variable.value = Some(template::for_kubernetes(text, &|name| replaced.contains(name)));
+                variable.value_from = None;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_health_check_gets_the_values_that_only_the_container_has() {
+        let env = json!({"env": {"PASSWORD": "${DB_PASSWORD}", "USER": "app"}});
+        let process: Process = bko_base::json::from_value(&env).unwrap();
+        let plain = parts::strings(&["ping", "-u$(USER)", "$$(PASSWORD)"]);
+        assert_eq!(check_command(plain.clone(), &process), plain);
+        let wrapped = check_command(parts::strings(&["ping", "$(USER):$(PASSWORD)'"]), &process);
+        let script = r#"exec "${1}" "${2}${PASSWORD}${3}""#;
+        assert_eq!(wrapped, ["/bin/sh", "-c", script, "sh", "ping", "$(USER):", "'"]);
+    }
+
+    #[test]
+    fn a_rehearsal_gets_no_credentials_from_the_secret_of_a_process() {
+        let env = json!({"env": {"DB": "${DATABASE_URL}?ssl=${SSL:-off}", "KEY": "${KEY}"}});
+        let process: Process = bko_base::json::from_value(&env).unwrap();
+        let mut pod: PodSpec = bko_base::json::from_value(&json!({"containers": [{"name": "web"}]})).unwrap();
+        apply(&mut pod, &process, "own");
+        let bindings = vec![Binding { kind: "Postgres".into(), name: "db".into(), prefix: None }];
+        let processes = [("web".to_owned(), process)].into();
+        follow_rehearsal(&mut pod, &ReleaseSpec { bindings, processes, ..ReleaseSpec::default() });
+        let want =
+            [parts::variable("DB", "$(DATABASE_URL)?ssl=off"), parts::secret_variable("KEY", "own", "variable-1")];
+        assert_eq!(pod.containers[0].env, Some(want.to_vec()));
+    }
+}

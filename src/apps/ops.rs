@@ -75,4 +75,5 @@ pub use event::Event;
 pub(crate) use follow::progress::activity;
 pub(crate) use follow::standing::{Ending, Standing};
 pub use follow::{Report, Request};
+pub(crate) use order::roll_back_images;
 pub use order::{Order, Submitted};

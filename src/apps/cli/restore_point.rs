@@ -1,4 +1,4 @@
-//! `app rollback --data-before`. Shell.
+//! `app rollback --data-before` and `app rollback --images`. Shell.
 
 use bko_apps_core::bindings::AddonKind::Postgres;
 
@@ -6,6 +6,11 @@ use super::addons::shown;
 use super::follow::ChangeArgs;
 use super::session::Cli;
 use crate::ops::{Outcome, instant};
+
+pub(super) async fn with_images(cli: &Cli, number: Option<u32>, change: &ChangeArgs) -> Outcome {
+    let (start, app) = (instant(), cli.open().await?);
+    change.carry_out(cli, &app, Box::pin(app.roll_back_images(number, change.note())), start, None).await
+}
 
 pub(super) async fn run(cli: &Cli, number: u32, change: &ChangeArgs) -> Outcome {
     let (start, app) = (instant(), cli.open().await?);

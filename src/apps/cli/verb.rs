@@ -123,6 +123,9 @@ pub(super) enum Verb {
         /// Roll back code and databases to just before the release command of this release
         #[arg(long, value_name = "N", value_parser = release_number, conflicts_with = "number")]
         data_before: Option<u32>,
+        /// Also roll back the images of processes that have their own image and write to a volume
+        #[arg(long, conflicts_with = "data_before")]
+        images: bool,
         #[command(flatten)]
         change: ChangeArgs,
     },
@@ -301,6 +304,9 @@ impl Verb {
             Self::Cancel { no_wait } => follow::cancel(cli, no_wait).await,
             Self::Rehearsals(args) => rehearsals::run(cli, args).await,
             Self::Rollback { data_before: Some(number), change, .. } => restore_point::run(cli, number, &change).await,
+            Self::Rollback { images: true, number, change, .. } => {
+                restore_point::with_images(cli, number, &change).await
+            }
             Self::Rollback { number, change, .. } => change.run(cli, Order::Rollback(number)).await,
             Self::Promote(args) => promote::run(cli, args).await,
             Self::Redeploy { no_cache: true, change, .. } => deploy::rebuild_without_cache(cli, &change).await,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use bko_apps_core::api::{App, annotation};
+use bko_apps_core::api::{App, WITH_IMAGES, annotation};
 use bko_apps_core::config::{Config, DEFAULT_SIZE, named_size};
 use bko_apps_core::settings_file::opening::Guards;
 use bko_apps_core::settings_file::source::Following;
@@ -31,10 +31,20 @@ impl Change {
         Self { goal, edit: Box::new(edit) }
     }
 
-    /// Releases again exactly what this release ran, or else the one that was live before.
+    /// Releases again what this release ran, or else the one that was live before. A process that has its own image and
+    /// writes to a volume keeps its present image.
     pub fn rollback(number: Option<u32>) -> Self {
-        let to = number.map_or("previous@".into(), |number| format!("{number}@"));
-        Self::new(Goal::stamped(annotation::ROLLBACK_TO, to), deployed)
+        Self::rollback_with(number, "")
+    }
+
+    /// A rollback in which every process returns to its older image.
+    pub(crate) fn rollback_with_images(number: Option<u32>) -> Self {
+        Self::rollback_with(number, WITH_IMAGES)
+    }
+
+    fn rollback_with(number: Option<u32>, option: &str) -> Self {
+        let to = number.map_or("previous".into(), |number| number.to_string());
+        Self::new(Goal::stamped(annotation::ROLLBACK_TO, format!("{to}{option}@")), deployed)
     }
 
     /// A new release of the same content. With `rebuild`, the source is built or the image resolved again.
@@ -136,6 +146,9 @@ impl Change {
         marks.extend(goal.stamp.clone().map(|(key, value)| (key, Some(value))));
         // A rollback that still waits would be answered after this, and undo it.
         marks.extend(goal.is_deploy().then_some((annotation::ROLLBACK_TO, None)));
+        // After a rollback, the same update is a new request again.
+        let is_rollback = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::ROLLBACK_TO);
+        marks.extend(is_rollback.then_some((annotation::PINNED_IMAGES, None)));
         let is_rebuild = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::REBUILD_AT);
         let (guards, opened) = (Mutex::new(Guards::default()), Mutex::new(Vec::new()));
         let edit = |app: &mut App| {
@@ -157,7 +170,7 @@ impl Change {
         if let Some(warning) = lock(&guards).warning(&app) {
             ctx.warn(warning);
         }
-        if goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::ROLLBACK_TO) && connection::follows(&app) {
+        if is_rollback && connection::follows(&app) {
             let cure = format!("`bko-install app connect --resume -a {}`", ctx.name);
             ctx.warn(format!("a rollback pauses automatic deploys of pushes; resume them with {cure}"));
         }

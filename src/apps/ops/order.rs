@@ -67,6 +67,12 @@ pub struct Submitted {
     pub version: Option<String>,
 }
 
+/// Writes a rollback in which every process returns to its older image.
+pub(crate) async fn roll_back_images(ctx: &Context, number: Option<u32>, note: Option<String>) -> Outcome<Submitted> {
+    let request = Change::rollback_with_images(number).submit(&ctx.acting_as_caller().await, note).await?;
+    Ok(Submitted { handle: request.handle(), request: request.token, version: None })
+}
+
 impl Order {
     /// Writes it, with a note for its release.
     pub async fn submit(self, ctx: &Context, note: Option<String>) -> Outcome<Submitted> {

@@ -1,6 +1,6 @@
 //! What the verbs say and refuse about a switch to other data. Shell.
 
-use bko_apps_core::api::Release;
+use bko_apps_core::api::{Release, annotation};
 use bko_apps_core::marker::MOVES;
 use bko_apps_core::switches::{self, between};
 use bko_base::error::{Code, Failure};
@@ -28,7 +28,18 @@ pub(super) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
 pub(super) fn events(live: Option<&Release>, new: &Release) -> Vec<Event> {
     let switches = between(live.map_or(&[][..], |live| &live.spec.bindings[..]), &new.spec.bindings);
     let event = if new.spec.rollback_to.is_some() { Event::Warning } else { Event::Step };
-    switches.iter().map(|switch| event(MOVES.write([&new.spec.number, &switch]))).collect()
+    let moves = switches.iter().map(|switch| event(MOVES.write([&new.spec.number, &switch])));
+    moves.chain(kept_images(new).map(Event::Warning)).collect()
+}
+
+/// Which processes a rollback has left on their present image.
+fn kept_images(new: &Release) -> Option<String> {
+    let names = new.metadata.annotations.as_ref()?.get(annotation::KEPT_IMAGES)?.replace(',', ", ");
+    Some(format!(
+        "the present image stays in {names}, because it may have changed the files of a volume: to return to the older \
+         image anyway, run `bko-install app rollback {} --images`",
+        new.spec.rollback_to?
+    ))
 }
 
 /// A change of bindings releases the latest image. If that has failed, its migration would run on the other data too.
@@ -66,6 +77,16 @@ mod tests {
         assert_eq!(events(Some(&live), &new), [Event::Step(said.into())]);
         new.spec.rollback_to = Some(1);
         assert_eq!(events(Some(&live), &new), [Event::Warning(said.into())]);
+    }
+
+    #[test]
+    fn a_rollback_names_the_processes_that_keep_their_image() {
+        let (live, mut new) = (release(2, "a", "db", "Live"), release(3, "a", "db", "Pending"));
+        new.spec.rollback_to = Some(1);
+        new.metadata.annotations = Some([(annotation::KEPT_IMAGES.to_owned(), "db,queue".to_owned())].into());
+        let said = events(Some(&live), &new);
+        let is_complete = |text: &str| text.contains("in db, queue,") && text.ends_with("rollback 1 --images`");
+        assert!(matches!(&said[..], [Event::Warning(text)] if is_complete(text)), "{said:?}");
     }
 
     #[test]

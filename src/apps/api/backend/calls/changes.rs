@@ -11,6 +11,7 @@ use tokio_util::io::ReaderStream;
 
 use crate::api::Backend;
 use crate::api::wire::no_cache::{DeployOptions, RedeployOptions};
+use crate::api::wire::rollback::RollbackOptions;
 use crate::api::wire::{
     Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote, Redeploy, Resize,
     Restart, Rollback, Scale, StoredSource,
@@ -80,6 +81,13 @@ impl Backend {
             }
             None => self.call("redeploy", &[])?.json(&RedeployOptions { rebuild: true, no_cache: true, note }),
         };
+        self.reported(call).await.map_err(advise_upgrade)
+    }
+
+    /// Asks for a rollback in which every process returns to its older image.
+    pub(crate) async fn roll_back_images(&self, release: Option<u32>, note: Option<String>) -> Outcome<Submitted> {
+        let note = note.map(|note| printable::clip(&note, LONGEST_TEXT));
+        let call = self.call("rollback", &[])?.json(&RollbackOptions { release, images: true, note });
         self.reported(call).await.map_err(advise_upgrade)
     }
 

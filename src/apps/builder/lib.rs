@@ -16,6 +16,7 @@
 //! | `farm`, `progress`, `verdict` | one build as a child; its output; why it failed |
 //! | `log`, `report` | what people read; what the controller reads |
 //! | `awaited` | a program of its own: the wait of a run for its add-ons |
+//! | `fill` | a program of its own: the files of an image for an empty volume |
 
 mod args;
 mod awaited;
@@ -24,6 +25,7 @@ mod choose;
 mod declared;
 mod download;
 mod farm;
+mod fill;
 mod git;
 mod index;
 mod lfs;
@@ -45,4 +47,5 @@ mod verdict;
 
 pub use args::{BuildArgs, InstallArgs};
 pub use awaited::AwaitArgs;
+pub use fill::FillArgs;
 pub use packs::Packs;

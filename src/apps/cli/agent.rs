@@ -14,6 +14,8 @@ pub(super) enum Agent {
     Build(bko_apps_builder::BuildArgs),
     /// Wait until the add-ons of a run accept a connection
     Await(bko_apps_builder::AwaitArgs),
+    /// Fill empty volumes with the files of this container's image
+    Fill(bko_apps_builder::FillArgs),
     /// Run one step of a database's backup or restore
     Dump(bko_apps_dumps::Args),
     /// Run one step of the backup or restore of a volume, a bucket or a Redis add-on
@@ -39,6 +41,7 @@ impl Run for Agent {
             Self::Install(args) => args.run(global),
             Self::Build(args) => args.run(global),
             Self::Await(args) => args.run(global),
+            Self::Fill(args) => args.run(global),
             Self::Dump(args) => exit::finish(args.run().map_err(Into::into)),
             Self::Restic(args) => exit::finish(args.run().map_err(Into::into)),
             Self::Rehearse(args) => exit::finish(args.run().map_err(Into::into)),

@@ -106,6 +106,8 @@ pub mod stores;
 pub mod switches;
 pub mod template;
 pub mod validate;
+#[doc(hidden)]
+pub mod volume_fill;
 mod written;
 
 // The path under which this module was released.

@@ -72,6 +72,8 @@ pub mod label {
     pub const ENTRANCE: &str = "shpyrd.io/entrance";
     /// The number of a release.
     pub const RELEASE: &str = "shpyrd.io/release";
+    /// On the pods of a process with its own image, or that runs once: a hash of their template.
+    pub const TEMPLATE: &str = "shpyrd.io/template";
     /// On all that a rehearsal runs: its number.
     pub const REHEARSAL: &str = "shpyrd.io/rehearsal";
     /// The number of a build.

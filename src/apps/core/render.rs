@@ -1,7 +1,7 @@
 //! A Release or a Build → Kubernetes objects. Pure.
 //!
 //! The instances of a process are a function of its Release alone, so that returning to a release finds the same template.
-//! Only their wait for network policies depends on the installation, and `reconcile::policy_wait` keeps that the same.
+//! Only the platform's init containers depend on the installation, and `reconcile::policy_wait` keeps those the same.
 
 mod awaited;
 mod build;
@@ -15,6 +15,7 @@ mod process;
 mod pull;
 pub mod rehearsal;
 mod standby;
+mod volumes;
 
 pub use awaited::await_addons;
 pub(crate) use awaited::{WAIT_CONTAINER, await_policies};
@@ -30,8 +31,9 @@ use kube_core::Resource;
 pub(crate) use network::{policies, route, service};
 pub(crate) use own_settings::secret_entries;
 pub use process::one_off;
-pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job};
+pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job, single_run};
 pub(crate) use standby::{standby_job, standby_order};
+pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, sharers};
 
 use crate::api::{MANAGER, Resources, label};
 use crate::quantity;

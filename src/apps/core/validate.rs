@@ -6,6 +6,7 @@ mod defaults;
 mod edge;
 mod entrances;
 mod health_host;
+pub(crate) mod order;
 mod own_image;
 mod processes;
 mod rehearsal;
@@ -132,7 +133,8 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     if quantity::seconds(spec.rollout.watch.as_ref(), 0) >= deadline.max(1) {
         return invalid(format!("rollout.watch: expected less than rollout.deadline, which is {deadline}s"));
     }
-    spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))
+    spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))?;
+    order::check(&spec.processes)
 }
 
 fn source(source: &Source) -> Result<(), Problem> {

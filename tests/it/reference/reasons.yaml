@@ -51,6 +51,7 @@ sections:
       HostTaken: Another app had that domain first.
       ReleaseCommandFailed: >-
         Fix what its last lines say, and deploy or change the config. Return to its restore point if it has done harm.
+      RunOnceFailed: A process with `once` has failed. Fix what its last lines say; the next release runs it again.
       RestorePointFailed: >-
         The release command has not run. Fix the database's backups and redeploy, or set `rollout.backup` to `false`.
       RehearsalFailed, WaitingForAcceptance: >-

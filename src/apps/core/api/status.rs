@@ -57,6 +57,9 @@ pub struct AppStatus {
     /// The UID of the one Job that may run that command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_job: Option<String>,
+    /// The next release of a stack, while the services that its release command needs are made of it already.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prestart: Option<Prestart>,
     /// The last release that was rolled out in full.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live_release: Option<u32>,
@@ -66,7 +69,7 @@ pub struct AppStatus {
     /// The release that the workloads are made of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_release: Option<u32>,
-    /// Rises with each change of `targetRelease`. A workload is never written by a lower one.
+    /// Rises with each change of `targetRelease`, and with each `prestart`. A workload is never written by a lower one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub epoch: u32,
     /// When `targetRelease` began to roll. Absent when it is live, or held.
@@ -132,6 +135,16 @@ pub enum AppPhase {
     Sleeping,
     /// The last request failed. The live release, if there is one, runs on.
     Failed,
+}
+
+/// The start of a stack's services ahead of a release command.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Prestart {
+    /// Their release.
+    pub release: u32,
+    /// When they began to start.
+    pub since: Time,
 }
 
 /// A release that failed.
@@ -251,6 +264,9 @@ pub struct ProcessStatus {
     /// Why.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The process types that must be ready or have finished before it starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting_for: Vec<String>,
     /// Its runs, if it has a schedule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleStatus>,

@@ -16,7 +16,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
-use crate::api::{self, App, AppPhase, AppStatus, Build, RehearsalPhase, Release};
+use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release};
 use crate::config::Config;
 use crate::preview::Terms;
 use crate::quantity::seconds;
@@ -241,17 +241,6 @@ impl<'a> Pass<'a> {
                 .collect()
         });
         by_name.get(&project::workload(self.name, process)).cloned()
-    }
-
-    /// The pods of a process type and a release that are not terminating.
-    pub(super) fn instances(&self, process: &str, release: u32) -> Step<Vec<&'a Pod>> {
-        let release = release.to_string();
-        let is_instance = |pod: &&Pod| {
-            label(&pod.metadata, api::label::PROCESS) == Some(process)
-                && label(&pod.metadata, api::label::RELEASE) == Some(release.as_str())
-                && pod.metadata.deletion_timestamp.is_none()
-        };
-        Ok(self.pods()?.iter().filter(is_instance).collect())
     }
 
     pub(super) fn job_of(&self, owner: &ObjectMeta) -> Option<&'a Job> {

@@ -233,6 +233,7 @@ pub(super) fn composed(
 /// The same release, if the project has its volumes and room for it.
 fn fitting(pass: &Pass<'_>, new: Option<ReleaseSpec>) -> Result<Option<ReleaseSpec>, Problem> {
     if let Some(new) = &new {
+        crate::validate::order::check_release(pass.name, &new.processes, &new.bindings)?;
         volumes::check(pass, &new.processes)?;
         quota::check_release(pass, &new.processes)?;
     }

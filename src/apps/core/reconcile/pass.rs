@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::context::{Pass, State, Step, Stop};
 use super::{
     Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, exits, held_release,
-    kept_images, new_volumes, openness, rehearsal_request, rehearsals, releases, restored, rollback, rollout, route,
-    scaling, schedules, standby, status, support, volumes, workloads,
+    kept_images, new_volumes, openness, order, rehearsal_request, rehearsals, releases, restored, rollback, rollout,
+    route, scaling, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -168,7 +168,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     scaling::tell(pass);
     rehearsals::follow(pass)?;
     route.keep(pass);
-    workloads::keep(pass, &workloads);
+    order::keep(pass, &workloads)?;
     releases::tell_rolling(pass);
     schedules::follow(pass, &workloads)?;
     objects.extend(workloads);
@@ -216,7 +216,8 @@ pub fn wake(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
 
 fn keep_web(pass: &mut Pass<'_>) -> Step {
     let route = route::decide(pass)?;
-    let (mut objects, _) = workloads::objects(pass, route.dormancy())?;
+    let (wanted, _) = workloads::objects(pass, route.dormancy())?;
+    let mut objects = order::due(pass, &wanted);
     objects.retain(|one| Live(one).is("Deployment") && Live(one).label(label::PROCESS) == Some(validate::WEB));
     route.keep(pass);
     workloads::keep(pass, &objects);

@@ -10,6 +10,7 @@ mod instance;
 mod probe;
 mod rehearsal;
 mod room;
+mod stack;
 
 use bko_base::condition;
 use bko_workload::job;
@@ -24,10 +25,11 @@ use serde_json::Value;
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
-use super::{Write, addon_sleep, held_release, releases, restore_points, status, volumes};
-use crate::api::{AppPhase, READY, Release, RolloutFailure, label};
+use super::{Write, addon_sleep, held_release, order, prestart, releases, restore_points, status, volumes};
+use crate::api::{AppPhase, Prestart, READY, Release, RolloutFailure, label};
 use crate::marker::{COMMAND_RUNS, COMMAND_WAITS, Subject};
 use crate::render;
+use crate::validate::order::is_stack;
 use crate::validate::{Problem, RELEASE};
 
 /// Takes the next decision, if the Releases show the last one. Returns the state of what runs.
@@ -49,8 +51,8 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], are_releases_cur
             fail(pass, release, Finding { problem, hint: live.map(back), pod: None })
         }
         Some(release) if held_release::is_blocked(pass, latest) => Ok(preparing(release.spec.number)),
-        Some(release) if pass.status.target_release == latest => roll(pass, release, health),
-        Some(release) => prepare(pass, release),
+        Some(release) if pass.status.target_release == latest => roll(pass, release, health, workloads),
+        Some(release) => prepare(pass, release, health, workloads),
         // The latest release was deleted on its way.
         None if failure.is_none() && pass.status.target_release != live && pass.release(latest).is_none() => {
             pass.status.rolling_since = None;
@@ -85,7 +87,7 @@ fn between(pass: &Pass<'_>, failure: Option<&RolloutFailure>) -> State {
     State::new(AppPhase::Deploying, "Deploying", format!("v{number} {what}"))
 }
 
-fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
+fn prepare(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads: &[Value]) -> Step<State> {
     let number = release.spec.number;
     if !releases::has_secret(pass, release) {
         if Environment::find(pass, &release.spec.env_hash).is_none() {
@@ -103,6 +105,9 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
     if let Some(message) = addon_sleep::awaited(pass, unstarted)? {
         return Ok(State::new(AppPhase::Pending, "WaitingForAddon", message));
     }
+    if let Some(state) = start_services(pass, release, health, workloads)? {
+        return Ok(state);
+    }
     // In a restore drill, the command could migrate an external database that production uses.
     if release.spec.processes.contains_key(RELEASE)
         && !pass.config.drill
@@ -112,8 +117,43 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
         return Ok(State::new(AppPhase::Releasing, "Releasing", message));
     }
     status::set_target(&mut pass.status, Some(number));
-    pass.status.rolling_since = Some(Time(pass.now));
+    (pass.status.rolling_since, pass.status.prestart) = (Some(Time(pass.now)), None);
     Err(Stop::Commit)
+}
+
+/// Gives a stack its names, and starts the services of its release command. Returns a state until they are ready.
+fn start_services(
+    pass: &mut Pass<'_>,
+    release: &Release,
+    health: Health<'_>,
+    workloads: &[Value],
+) -> Step<Option<State>> {
+    let (number, processes) = (release.spec.number, &release.spec.processes);
+    let is_due = processes.contains_key(RELEASE) && !pass.config.drill && pass.status.started_release != Some(number);
+    if !is_due || !is_stack(processes) {
+        return Ok(None);
+    }
+    if prestart::release(pass).is_none() {
+        pass.status.prestart = Some(Prestart { release: number, since: Time(pass.now) });
+        pass.status.epoch += 1;
+        return Err(Stop::Commit);
+    }
+    let waited = pass.age(pass.status.prestart.as_ref().map(|prestart| &prestart.since));
+    let limit = order::deadline(pass, workloads, release);
+    match health {
+        Health::Complete => Ok(None),
+        Health::Failing(failing) => fail(pass, release, failing),
+        Health::Waiting(why) if waited >= limit => {
+            let late = format!("the services of the release command did not start within {limit} s");
+            let problem = Problem::new(LATE, format!("{late}: {}", why.problem.message));
+            fail(pass, release, Finding { problem, ..why })
+        }
+        Health::Waiting(why) => {
+            pass.again(POLL_INTERVAL);
+            let message = why.after(&format!("the release command of v{number} is waiting for its services"));
+            Ok(Some(State::new(AppPhase::Deploying, "Deploying", message)))
+        }
+    }
 }
 
 fn is_suspended(job: &Job) -> bool {
@@ -147,7 +187,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         if let Some(obstacle) = restore_points::awaited(pass, release) {
             return hold_back(pass, release, obstacle);
         }
-        pass.write(Write::create(&super::priorities::job(pass, render::release_job(release, pass.config))));
+        let mut new = super::priorities::job(pass, render::release_job(release, pass.config));
+        volumes::colocate(pass, new.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()), release, RELEASE);
+        pass.write(Write::create(&new));
         return Ok(Some(COMMAND_RUNS.write([&number])));
     };
     if !is_started {
@@ -206,8 +248,8 @@ fn unstarted<'a>(pass: &mut Pass<'a>, release: &Release, pods: &[&'a Pod]) -> St
     }
 }
 
-fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<State> {
-    let (number, limit) = (release.spec.number, pass.rollout_deadline());
+fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads: &[Value]) -> Step<State> {
+    let (number, limit) = (release.spec.number, order::deadline(pass, workloads, release));
     match health {
         Health::Complete => {
             (pass.status.live_release, pass.status.rolling_since) = (Some(number), None);

@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use bko_base::condition;
 use bko_workload::parts;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference};
+use k8s_openapi::api::core::v1::{
+    PersistentVolumeClaim, PersistentVolumeClaimSpec, PodSpec, TypedLocalObjectReference,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::context::{Pass, State, owns};
 use super::{Write, status};
 use crate::api::{
-    AccessMode, AppPhase, DeletionPolicy, Process, READY, RESTORED, RESTORING, Volume, VolumePhase, VolumeStatus,
-    annotation, label,
+    AccessMode, AppPhase, DeletionPolicy, Process, READY, RESTORED, RESTORING, Release, Volume, VolumePhase,
+    VolumeStatus, annotation, label,
 };
 use crate::quantity::millis;
-use crate::validate::Problem;
+use crate::validate::{Problem, RELEASE, order};
 use crate::{claims, project, render};
 
 const REFUSED: &str = "ClaimRefused";
@@ -29,8 +31,19 @@ fn find<'a>(pass: &Pass<'a>, name: &str) -> Option<&'a Volume> {
 
 /// Whether a process mounts a volume that takes one instance.
 pub(super) fn is_single(pass: &Pass<'_>, process: &Process) -> bool {
-    let mut volumes = process.volumes.iter().map(|mount| find(pass, &mount.name));
-    volumes.any(|volume| volume.is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce))
+    process.volumes.iter().any(|mount| is_on_one_node(pass, &mount.name))
+}
+
+fn is_on_one_node(pass: &Pass<'_>, volume: &str) -> bool {
+    find(pass, volume).is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce)
+}
+
+/// Keeps the pod of a process beside those with which it shares a volume that only one node can mount.
+pub(super) fn colocate(pass: &Pass<'_>, pod: Option<&mut PodSpec>, release: &Release, name: &str) {
+    let sharers = render::sharers(&release.spec.processes, name, |volume| is_on_one_node(pass, volume));
+    if let Some(pod) = pod.filter(|_| sharers.len() > 1) {
+        render::beside(pod, &sharers);
+    }
 }
 
 fn mounted_by(processes: &BTreeMap<String, Process>, volume: &str) -> Vec<String> {
@@ -47,7 +60,10 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
             let message = format!("{} mounts volume \"{name}\", which does not exist: {fix}", users[0]);
             return Err(Problem::new("VolumeMissing", message));
         };
-        if users.len() > 1 && volume.spec.access_mode == AccessMode::ReadWriteOnce {
+        // A migration or a scheduled run would write to the files of a running app, which only a stack expects.
+        let is_run = |user: &String| user == RELEASE || processes.get(user).is_some_and(|one| one.schedule.is_some());
+        let is_unsafe = users.len() > 1 && users.iter().any(is_run) && !order::is_stack(processes);
+        if is_unsafe && volume.spec.access_mode == AccessMode::ReadWriteOnce {
             let message = format!(
                 "volume \"{name}\" can be mounted by only one instance, but {} mount it: let one process do all \
                      the work on it, such as an SQLite migration at startup, or use a shared volume (`app volumes \

@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, hash};
 use super::{Question, Write, held_release, openness, policy_wait, quota, replicas, schedules, volumes};
+use super::{host_names, once, prestart, revision, upstreams};
 use crate::api::{Access, annotation, label};
 use crate::config::RoutingMode;
 use crate::marker::Subject;
 use crate::render::Pace;
-use crate::validate::{self, Problem, RELEASE, WEB};
+use crate::validate::{self, Problem, WEB};
 use crate::{edge, project, render};
 
 /// What sleep asks of the Deployment of `web`.
@@ -33,24 +34,29 @@ pub(super) fn live<'a>(pass: &Pass<'a>, wanted: &Value) -> Option<&'a Value> {
     pass.observed.objects.iter().map(AsRef::as_ref).find(|live| live::is_same(live, wanted))
 }
 
-/// Whether two Deployments make pods of different releases.
+/// Whether two Deployments make pods of different releases. A release may leave a process with its own image alone.
 pub(super) fn differ_in_release(one: &Value, other: &Value) -> bool {
-    let [one, other] = [one, other].map(|it| &it["spec"]["template"]["metadata"]["labels"][label::RELEASE]);
-    one != other
+    revision::of(one) != revision::of(other)
 }
 
 /// What the target release consists of, and what the App asks of it in vain.
 pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>, Option<Problem>)> {
     let mut objects = Vec::new();
     pass.status.url = None;
-    let Some(release) = pass.release(pass.status.target_release) else {
+    let first = prestart::release(pass).filter(|_| pass.status.target_release.is_none());
+    let Some(release) = pass.release(pass.status.target_release).or(first) else {
         let lost = |number| {
             Problem::new("ReleaseMissing", format!("the running release v{number} was deleted: run `app redeploy`"))
         };
         return Ok((objects, pass.status.target_release.map(lost)));
     };
     let over = quota::check(pass, &release.spec.processes).err();
-    for (name, process) in release.spec.processes.iter().filter(|(name, _)| *name != RELEASE) {
+    for (name, (release, process)) in prestart::processes(pass) {
+        if process.once {
+            let is_run = replicas::wanted(pass, name, process) > 0;
+            objects.extend(is_run.then(|| json::to_value(&once::wanted(pass, release, name))));
+            continue;
+        }
         let release = super::kept_images::release_of(pass, release, name);
         let process = release.spec.processes.get(name).unwrap_or(process);
         let metadata = render::labelled(pass.metadata(project::workload(pass.name, name)), label::PROCESS, name);
@@ -59,7 +65,9 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         let dormancy = if name == WEB { of_web } else { of_others };
         let fenced = fenced(pass, &metadata, dormancy);
         if process.schedule.is_some() {
-            let cron_job = render::cron_job(fenced, release, name, schedules::is_held(pass, name), pass.config);
+            let mut cron_job = render::cron_job(fenced, release, name, schedules::is_held(pass, name), pass.config);
+            let pod = cron_job.spec.job_template.spec.as_mut().and_then(|job| job.template.spec.as_mut());
+            volumes::colocate(pass, pod, release, name);
             objects.push(json::to_value(&super::priorities::cron_job(pass, cron_job)));
             continue;
         }
@@ -79,16 +87,27 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
             _ => Pace::OneByOne,
         };
         let mut deployment = render::deployment(fenced, release, name, count, pace);
+        if let Some(template) = deployment.spec.as_mut().map(|spec| &mut spec.template) {
+            volumes::colocate(pass, template.spec.as_mut(), release, name);
+            upstreams::pin(pass, template.spec.as_mut(), &release.spec, name, &mut objects)?;
+            if process.image.is_some() {
+                revision::stamp(template);
+            }
+        }
         policy_wait::add(pass, &mut deployment, release, name)?;
         super::priorities::deployment(pass, &mut deployment, name);
         objects.push(json::to_value(&deployment));
         objects.extend((count >= 2).then(|| json::to_value(&render::budget(metadata.clone(), pass.name, name))));
         objects.extend(scale.map(|scale| json::to_value(&render::autoscaler(metadata, scale))));
     }
+    host_names::add(pass, &mut objects);
     if held_release::is_blocked(pass, pass.status.target_release) {
-        objects.retain(|object| Live(object).is("Service"));
+        let is_early =
+            |object: &Value| Live(object).label(label::PROCESS).is_some_and(|it| prestart::is_early(pass, it));
+        objects.retain(|object| Live(object).is("Service") || is_early(object));
     }
-    let taken = if release.spec.processes.contains_key(WEB) { route(pass, &mut objects)? } else { None };
+    let taken =
+        if first.is_none() && release.spec.processes.contains_key(WEB) { route(pass, &mut objects)? } else { None };
     Ok((objects, over.or(taken)))
 }
 
@@ -161,7 +180,14 @@ pub(super) fn keep(pass: &mut Pass<'_>, objects: &[Value]) {
         return;
     }
     for wanted in objects {
-        let write = replacement(wanted, live(pass, wanted));
+        let is_headless = |service: &Value| Live(service).cluster_ip() == Some("None");
+        let write = match live(pass, wanted) {
+            // A Service can neither gain nor lose its address, so the next pass creates it again.
+            Some(live) if is_headless(live) != is_headless(wanted) && !Live(live).is_terminating() => {
+                Some(deletion(live))
+            }
+            live => replacement(wanted, live),
+        };
         pass.plan.writes.extend(write);
     }
 }
@@ -219,6 +245,7 @@ pub(super) fn prune(pass: &mut Pass<'_>, wanted: &[Value]) {
     if is_outdated(pass) {
         return;
     }
+    once::prune(pass, wanted);
     let is_claim_wanted = |claim: &String| wanted.iter().any(|object| exclusive_claims(object).contains(claim));
     for object in &pass.observed.objects {
         let is_own = Live(object).owner_uid() == pass.app.metadata.uid.as_deref();

@@ -57,13 +57,15 @@ fn add_wait(pod: &mut PodSpec, release: &Release, config: &Config, seconds: u32)
         return;
     }
     let words = ["app-agent".to_owned(), "await".to_owned(), format!("--seconds={seconds}")];
-    pod.init_containers = Some(vec![Container {
+    let wait = Container {
         args: Some(words.into_iter().chain(awaited).collect()),
         env: Some(env).filter(|env| !env.is_empty()),
         // So the pod takes no more of a quota.
         resources: pod.containers.first().and_then(|run| run.resources.clone()),
         ..parts::restricted_container(WAIT_CONTAINER, &config.image, &ResourceRequirements::default())
-    }]);
+    };
+    // A filler runs in the process's image, so it waits too.
+    pod.init_containers.get_or_insert_default().insert(0, wait);
 }
 
 /// The names of the variables with the host and the port of a server.

@@ -72,7 +72,7 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
     if let [only] = spec.image_of(name).architectures.as_slice() {
         pod.node_selector = Some(labels(&[("kubernetes.io/arch", only)]));
     }
-    mount(&mut pod, process, identity::volume_group(spec));
+    super::volumes::mount(&mut pod, spec, name, process);
     let own_secret = spec.resolved.get(name).and_then(|resolved| resolved.secret.as_deref());
     own_settings::apply(&mut pod, process, own_secret.unwrap_or_default());
     identity::apply(&mut pod, spec, name, process);
@@ -99,23 +99,6 @@ fn pod_metadata(release: &Release, name: &str) -> ObjectMeta {
     ObjectMeta {
         annotations: (!restart.is_empty()).then(|| labels(&[(annotation::RESTARTED_AT, restart)])),
         ..metadata
-    }
-}
-
-fn mount(pod: &mut PodSpec, process: &Process, group: Option<i64>) {
-    for mount in &process.volumes {
-        let name = project::claim(&mount.name);
-        for container in &mut pod.containers {
-            container.volume_mounts.get_or_insert_default().push(parts::mount(&name, &mount.path));
-        }
-        let volumes = pod.volumes.get_or_insert_default();
-        if volumes.iter().all(|volume| volume.name != name) {
-            volumes.push(parts::claim_volume(&name, &name));
-        }
-        // A new disk belongs to root.
-        let context = pod.security_context.get_or_insert_default();
-        context.fs_group = group;
-        context.fs_group_change_policy = Some("OnRootMismatch".into());
     }
 }
 
@@ -205,10 +188,17 @@ pub(crate) fn deployment(metadata: ObjectMeta, release: &Release, name: &str, re
 
 fn once(release: &Release, name: &str, deadline_seconds: Option<i64>, config: &Config) -> (ObjectMeta, JobSpec) {
     let (metadata, mut pod) = pod(release, name, &release.spec.processes.get(name).cloned().unwrap_or_default());
+    super::volumes::fill_volumes(&mut pod, &release.spec, name, config);
     await_addons(&mut pod, release, config);
     let spec = job::spec(metadata.clone(), pod, &job::Limits { deadline_seconds, ..job::Limits::default() });
     // An eviction counts as the one attempt too.
     (metadata, JobSpec { pod_failure_policy: None, ..spec })
+}
+
+/// The Job of a process that runs `once`, without the platform's init containers. An evicted pod is replaced.
+pub(crate) fn single_run(release: &Release, name: &str) -> JobSpec {
+    let (metadata, pod) = pod(release, name, &release.spec.processes.get(name).cloned().unwrap_or_default());
+    job::spec(metadata, pod, &job::Limits::default())
 }
 
 pub(crate) fn cron_job(metadata: ObjectMeta, release: &Release, name: &str, suspend: bool, config: &Config) -> CronJob {

@@ -66,6 +66,7 @@ pub(super) fn fail<T>(pass: &mut Pass<'_>, release: &Release, Finding { problem,
 /// Every process returns to the live release, unless the App holds a failed rollout.
 pub(in crate::reconcile) fn record(app: &App, status: &mut AppStatus, failure: RolloutFailure, now: Timestamp) {
     let has_rolled = status.rolling_since.take().is_some();
+    status.prestart = None;
     let is_held = has_rolled && app.spec.rollout.on_failure == Some(OnFailure::Hold) && failure.reason != CANCELLED;
     if !is_held {
         set_target(status, status.live_release);

@@ -11,17 +11,21 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 use super::finding::{Finding, Health, starts};
-use super::instance;
+use super::{instance, stack};
 use crate::api::{ProcessStatus, label};
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step};
-use crate::reconcile::workloads;
+use crate::reconcile::{order, prestart, revision, workloads};
 use crate::validate::WEB;
 
 /// Judges the wanted workloads, and notes each process in the App's status.
+///
+/// While a release command waits for its services, the result is the health of those alone.
 pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health<'a>> {
     let mut health = Health::Complete;
     let mut before = std::mem::take(&mut pass.status.processes);
-    for wanted in workloads.iter().filter(|wanted| Live(wanted).is("Deployment") || Live(wanted).is("CronJob")) {
+    for wanted in
+        workloads.iter().filter(|wanted| matches!(Live(wanted).kind(), Some("Deployment" | "CronJob" | "Job")))
+    {
         let name = Live(wanted).label(label::PROCESS).unwrap_or_default();
         let desired: i32 = json::from_value(&wanted["spec"]["replicas"]).unwrap_or(0);
         let (live, deployment) = (workloads::live(pass, wanted), pass.deployment(name).unwrap_or_default());
@@ -29,23 +33,30 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
         let ready = deployment.status.as_ref().and_then(|status| status.ready_replicas).unwrap_or(0).min(desired);
         let is_scheduled = Live(wanted).is("CronJob");
         let schedule = before.remove(name).and_then(|old| old.schedule).filter(|_| is_scheduled);
-        let mut status = ProcessStatus { desired, ready, schedule, ..ProcessStatus::default() };
+        let waiting_for = order::awaited(pass, workloads, wanted);
+        let mut status = ProcessStatus { desired, ready, schedule, waiting_for, ..ProcessStatus::default() };
         let found = match live.filter(|live| workloads::is_current(live, wanted)) {
             _ if pass.is_asleep && (name == WEB || pass.preview.is_some()) => Health::Complete,
+            // The processes that it waits for tell more.
+            _ if !status.waiting_for.is_empty() => Health::Complete,
+            _ if Live(wanted).is("Job") => stack::single_run(pass, wanted, &mut status)?,
             // A run that is started by name suspends its CronJob, which is no rollout.
             None if is_scheduled && live.is_some() && pass.status.rolling_since.is_none() => Health::Complete,
             None if live.is_none() || desired == 0 => starts(name),
             None if live.is_some_and(|live| is_before_rollout(pass, live, wanted)) => starts(name),
-            None => instances(pass, name, &mut status).map(|_| starts(name))?,
+            None => instances(pass, name, wanted, &mut status).map(|_| starts(name))?,
             Some(_) if is_scheduled => Health::Complete,
-            Some(_) => process(pass, name, &deployment, &mut status)?,
+            Some(_) => process(pass, name, wanted, &deployment, &mut status)?,
         };
         pass.status.processes.insert(name.to_owned(), status);
+        if prestart::release(pass).is_some() && !prestart::is_early(pass, name) {
+            continue;
+        }
         if found.rank() > health.rank() {
             health = found;
         }
     }
-    Ok(health)
+    Ok(stack::with_waits(pass, health))
 }
 
 /// Whether a workload has yet to get the release that rolls, which so has no pod.
@@ -53,16 +64,22 @@ fn is_before_rollout(pass: &Pass<'_>, live: &Value, wanted: &Value) -> bool {
     pass.status.rolling_since.is_some() && workloads::differ_in_release(live, wanted)
 }
 
-/// The pods of a process that are of the target release and stay. Notes how many are ready.
-fn instances<'a>(pass: &Pass<'a>, name: &str, status: &mut ProcessStatus) -> Step<Vec<&'a Pod>> {
-    let pods = pass.instances(name, pass.status.target_release.unwrap_or(0))?;
+/// The pods of a process that are of its wanted Deployment and stay. Notes how many are ready.
+fn instances<'a>(pass: &Pass<'a>, name: &str, wanted: &Value, status: &mut ProcessStatus) -> Step<Vec<&'a Pod>> {
+    let pods = revision::instances(pass, name, revision::of(wanted))?;
     let ready = pods.iter().filter(|pod| is_pod_ready(pod)).count();
     status.updated = i32::try_from(ready).unwrap_or(i32::MAX).min(status.desired);
     status.ready = status.ready.max(status.updated);
     Ok(pods)
 }
 
-fn process<'a>(pass: &Pass<'a>, name: &str, live: &Deployment, status: &mut ProcessStatus) -> Step<Health<'a>> {
+fn process<'a>(
+    pass: &Pass<'a>,
+    name: &str,
+    wanted: &Value,
+    live: &Deployment,
+    status: &mut ProcessStatus,
+) -> Step<Health<'a>> {
     let (is_rolled, is_rolling) = (deployment::rollout(live) == Rollout::Complete, pass.status.rolling_since.is_some());
     if is_rolled && !is_rolling {
         status.updated = status.ready;
@@ -70,12 +87,12 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Deployment, status: &mut Proc
     }
 
     // Also when the Deployment is complete: it counts an instance that its kubelet saw running between two crashes.
-    let mut pods = instances(pass, name, status)?;
+    let mut pods = instances(pass, name, wanted, status)?;
     // An evicted pod stays beside its successor. It explains only a rollout that does not get on.
     pods.retain(|pod| (is_rolling && !is_rolled) || !matches!(pod::phase(pod), "Failed" | "Succeeded"));
     // While instances are only added, those that serve are not judged by their past.
     pods.retain(|pod| is_rolling || !is_pod_ready(pod));
-    let mut all: Vec<_> = pods.iter().map(|pod| instance::judge(pass, pod, name)).collect::<Step<_>>()?;
+    let mut all: Vec<_> = pods.iter().map(|pod| stack::judge_instance(pass, pod, name)).collect::<Step<_>>()?;
     status.failing = all.iter().filter(|one| matches!(one, Health::Failing(_))).count().try_into().unwrap_or(i32::MAX);
     if !is_rolled {
         all.extend(refusal(pass, name, live));

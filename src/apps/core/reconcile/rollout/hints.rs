@@ -36,6 +36,7 @@ pub(super) fn of_reason(reason: &str) -> Option<String> {
         "Misconfigured" | "WriteRefused" => "fix the problem in the message, or show it to the cluster's administrator",
         "DeadlineExceeded" => "if the app only needs more time, raise rollout.deadline in shpyrd.yaml",
         "ReleaseCommandFailed" => "`bko-install app redeploy` runs the release command again",
+        "RunOnceFailed" => "fix what its log says; `bko-install app redeploy` runs the process again",
         "RestorePointFailed" => {
             "`bko-install app pg info NAME` shows why; fix that and run `bko-install app redeploy`, or deploy without \
              a restore point by setting rollout.backup to false in shpyrd.yaml"

@@ -13,8 +13,8 @@ use super::{hints, probe, room};
 use crate::api::label;
 use crate::marker::CANNOT_PULL;
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
-use crate::reconcile::masking;
-use crate::render::WAIT_CONTAINER;
+use crate::reconcile::{masking, prestart};
+use crate::render::{AGENT_CONTAINER, FILL_CONTAINER, WAIT_CONTAINER};
 use crate::validate::Problem;
 
 /// Seconds for which a pull may fail. A registry restarts, and a busy kubelet first pulls without the Secret. It tries
@@ -41,6 +41,8 @@ struct Instance<'a, 'b> {
 
 pub(super) fn judge<'a>(pass: &Pass<'a>, pod: &'a Pod, name: &str) -> Step<Health<'a>> {
     let release = pass.release(label(&pod.metadata, label::RELEASE).and_then(|number| number.parse().ok()));
+    // The pod of a process with its own image has no release number.
+    let release = release.or_else(|| prestart::release_of(pass, name));
     let check = release.and_then(|release| release.spec.processes.get(name)?.health_check.as_ref());
     let has_history = status(pod).is_some_and(|status| status.restart_count > 0);
     let mut events = Vec::new();
@@ -84,6 +86,18 @@ pub(super) fn cut_short<'a>(pod: &'a Pod, name: &str, quote: &dyn Fn(&str) -> St
     Some(Finding { problem: Problem::new("Misconfigured", format!("{name} cannot start: {why}")), hint, pod: None })
 }
 
+/// Why the filler of a pod's volumes has failed, unless it has succeeded since.
+pub(super) fn unfilled<'a>(pod: &Pod, name: &str, quote: &dyn Fn(&str) -> String) -> Option<Finding<'a>> {
+    let filler =
+        pod.status.as_ref()?.init_container_statuses.as_ref()?.iter().find(|one| one.name == FILL_CONTAINER)?;
+    let exit = [&filler.state, &filler.last_state].into_iter().find_map(|state| state.as_ref()?.terminated.as_ref());
+    let exit = exit.filter(|exit| exit.exit_code != 0)?;
+    let said = quote(exit.message.as_deref().or(exit.reason.as_deref()).unwrap_or_default());
+    let problem = Problem::new("Misconfigured", format!("{name} cannot prepare its volumes: {}", said.trim()));
+    let hint = "check the volume's size with `bko-install app volumes list`, or set `fill: false` on the mount";
+    Some(Finding { problem, hint: Some(hint.into()), pod: None })
+}
+
 impl<'a> Instance<'a, '_> {
     fn age(&self, time: Option<&Time>) -> i64 {
         time.map_or(0, |time| self.now.as_second() - time.0.as_second())
@@ -105,8 +119,13 @@ impl<'a> Instance<'a, '_> {
             let message = format!("{name}: the node terminated an instance: {detail}");
             return Health::Waiting(Finding::obstacle(LATE, message));
         }
+        if let Some(Trouble { why: Why::Crash(_), .. }) = &trouble
+            && let Some(finding) = unfilled(self.pod, name, self.quote)
+        {
+            return Health::Failing(finding);
+        }
         if let Some(Trouble { why: Why::Crash(_), container: Some(container), detail }) = &trouble
-            && container == WAIT_CONTAINER
+            && [WAIT_CONTAINER, AGENT_CONTAINER].contains(&container.as_str())
         {
             let message =
                 format!("{name} has not started, because the platform's container {container} is failing: {detail}");

@@ -27,6 +27,7 @@ mod scaling;
 mod sites;
 mod sleep;
 mod source_file;
+mod start_order;
 mod volumes;
 mod writes;
 
@@ -191,6 +192,7 @@ impl World {
         let stays =
             |kind: &str, name: &Option<String>| object["kind"] != kind || object["metadata"]["name"] != json!(name);
         self.observed.builds.retain(|one| stays("Build", &one.metadata.name));
+        self.observed.jobs.retain(|one| stays("Job", &one.metadata.name));
         self.observed.releases.retain(|one| stays("Release", &one.metadata.name));
         self.observed.secrets.retain(|one| stays("Secret", &one.metadata.name));
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Node;
 
 use crate::api::{Image, RunAs};
-use crate::validate::Problem;
+use crate::validate::problem::Problem;
 
 /// The label of a namespace with the level of Pod Security that it enforces.
 pub const ENFORCE: &str = "pod-security.kubernetes.io/enforce";

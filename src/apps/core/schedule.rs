@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::api::Process;
 use crate::project;
-use crate::validate::Problem;
+use crate::validate::problem::Problem;
 
 /// The `timeout` of a new schedule that names none.
 pub const DEFAULT_TIMEOUT: &str = "1h";

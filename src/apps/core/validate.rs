@@ -8,6 +8,7 @@ mod entrances;
 mod health_host;
 pub(crate) mod order;
 mod own_image;
+pub(crate) mod problem;
 mod processes;
 mod rehearsal;
 mod types;
@@ -19,6 +20,7 @@ use bko_base::{dns, json, printable};
 pub use connection::connection;
 pub use edge::{access, sleep};
 pub(crate) use own_image::{OWN_START_SECONDS, with_image_defaults};
+pub use problem::Problem;
 pub(crate) use processes::sized;
 pub use processes::{RELEASE, WEB};
 pub use types::resolve;
@@ -37,22 +39,6 @@ use crate::{bindings, quantity};
 
 /// What the farm builds for.
 pub(crate) const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
-
-/// Why something cannot go on.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct Problem {
-    /// In one word: the reason of the condition and of the Event.
-    pub reason: &'static str,
-    /// What, where, and how to mend it.
-    pub message: String,
-}
-
-impl Problem {
-    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into() }
-    }
-}
 
 fn invalid<T>(message: impl Into<String>) -> Result<T, Problem> {
     Err(Problem::new("InvalidSpec", message))

@@ -9,6 +9,7 @@ mod health_host;
 pub(crate) mod order;
 mod own_image;
 pub(crate) mod problem;
+mod own_settings;
 mod processes;
 mod rehearsal;
 mod types;
@@ -21,6 +22,7 @@ pub use connection::connection;
 pub use edge::{access, sleep};
 pub(crate) use own_image::{OWN_START_SECONDS, with_image_defaults};
 pub use problem::Problem;
+pub(crate) use own_settings::LARGEST_FILE;
 pub(crate) use processes::sized;
 pub use processes::{RELEASE, WEB};
 pub use types::resolve;
@@ -107,6 +109,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     Total::of(env.clone()).check().map_err(|fault| wrong("env", fault.to_owned()))?;
     env.try_for_each(|(name, text)| value(name, text)).map_err(|fault| wrong("env", fault))?;
     config_vars::check(&spec.config).map_err(|fault| Problem::new("InvalidVariable", fault))?;
+    config_vars::check_signing_keys(spec).map_err(|fault| Problem::new("InvalidVariable", fault))?;
     spec.build.secrets.iter().try_for_each(|one| build_variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
     let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
     arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
@@ -119,6 +122,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     if quantity::seconds(spec.rollout.watch.as_ref(), 0) >= deadline.max(1) {
         return invalid(format!("rollout.watch: expected less than rollout.deadline, which is {deadline}s"));
     }
+    own_settings::check_total(&spec.processes).or_else(|fault| invalid(format!("processes: {fault}")))?;
     spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))?;
     order::check(&spec.processes)
 }

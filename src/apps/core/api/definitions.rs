@@ -42,7 +42,7 @@ fn app() -> Definition {
     app.rule("spec", "!(has(self.source) && has(self.image))", "set source or image, not both");
     app.rule("spec", &unchanged("id"), "id cannot be changed, because the project's images are named after it");
     app.one_of("spec.source", &["git", "blob"]);
-    app.at("spec.processes")["maxProperties"] = json!(32);
+    app.at("spec.processes")["maxProperties"] = json!(super::MOST_PROCESS_TYPES);
     // A larger number could not be read. Written as text, any amount can.
     for list in ["requests", "limits"] {
         let amount =

@@ -16,6 +16,7 @@ pub const RELEASE: &str = "release";
 pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<(), Problem> {
     process_type(name).or_else(|fault| invalid(format!("processes: {fault}")))?;
     resources(name, process, config, false)?;
+    super::own_settings::check(process).or_else(|fault| invalid(format!("processes.{name}.{fault}")))?;
     let health = process.health_check.clone().unwrap_or_default();
     super::health_host::check(&health)
         .or_else(|fault| invalid(format!("processes.{name}: healthCheck.host {fault}")))?;

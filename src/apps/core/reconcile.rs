@@ -19,6 +19,7 @@ mod disk_stop;
 mod entrances;
 mod environment;
 mod exits;
+mod generated;
 mod health_checks;
 mod held_release;
 mod host_names;

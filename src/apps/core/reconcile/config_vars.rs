@@ -10,9 +10,8 @@ use kube_core::ResourceExt as _;
 
 use super::context::{Pass, State, Step, Stop, ask};
 use super::environment::{self, Environment, Variables};
-use super::{Question, images, own_address};
-use crate::api::{AppPhase, ReleaseSpec, annotation};
-use crate::project;
+use super::{Question, generated, images, own_address};
+use crate::api::{AppPhase, ConfigVar, Process, ReleaseSpec, annotation};
 use crate::validate::config_vars::names;
 
 /// So many names fit into a status, and so many descriptions beside them.
@@ -35,6 +34,11 @@ fn is_bound(pass: &Pass<'_>, name: &str) -> bool {
     all.any(|bound| bound == name)
 }
 
+/// The variables with the addresses of the app and of its sites.
+fn addresses(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> BTreeMap<String, String> {
+    own_address::variables(pass).into_iter().chain(own_address::of_sites(pass, processes)).collect()
+}
+
 /// An empty value is what a sample `.env` leaves behind, and does not count.
 fn is_set(pass: &Pass<'_>, wanted: &Environment, name: &str) -> bool {
     wanted.get(name).is_some_and(|value| !value.is_empty()) || is_bound(pass, name)
@@ -43,7 +47,7 @@ fn is_set(pass: &Pass<'_>, wanted: &Environment, name: &str) -> bool {
 /// The required variables that `wanted` lacks. `then` ends the hint, and says what follows once they are set.
 pub(super) fn missing(pass: &Pass<'_>, wanted: &Environment, then: &str) -> Option<Missing> {
     let (needs, mut lacking) = (&pass.app.spec.config, BTreeMap::<&str, Option<String>>::new());
-    let address = own_address::variables(pass);
+    let address = addresses(pass, &pass.app.spec.processes);
     let exists = |name: &str| wanted.get(name).is_some() || is_bound(pass, name);
     for (name, need) in needs {
         if need.required && !is_set(pass, wanted, name) {
@@ -86,7 +90,7 @@ pub(super) fn unfilled(pass: &Pass<'_>, spec: &ReleaseSpec, environment: &Enviro
     let bucket = |name: &str| spec.bindings.iter().find(|one| one.public_variable().as_deref() == Some(name));
     let derived = spec.default_env.from.iter().filter(|(name, _)| lacks(name));
     let parts = derived.flat_map(|(name, from)| names(from).map(move |part| (part, Some(name))));
-    let address = own_address::variables(pass);
+    let address = addresses(pass, &spec.processes);
     let parts = parts.filter(|(part, _)| !address.contains_key(*part));
     let is_current = spec.basis.image != images::rolled_back(pass);
     let required =
@@ -100,22 +104,39 @@ pub(super) fn unfilled(pass: &Pass<'_>, spec: &ReleaseSpec, environment: &Enviro
     Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "MissingConfig", message) })
 }
 
-/// The names of those that are to be generated, and have no value yet.
-pub(super) fn to_generate<'a>(pass: &Pass<'a>, wanted: &Environment) -> Vec<&'a str> {
+/// Those that are to be generated, and have no value yet.
+fn to_generate<'a>(pass: &Pass<'a>, wanted: &Environment) -> Vec<(&'a str, &'a ConfigVar)> {
     let needs = pass.app.spec.config.iter().filter(|(name, need)| need.generate && !is_set(pass, wanted, name));
-    needs.map(|(name, _)| name.as_str()).collect()
+    needs.map(|(name, need)| (name.as_str(), need)).collect()
+}
+
+/// Values for those that are to be generated. A token is left out while its key is not set.
+pub(super) fn generated_values(pass: &Pass<'_>, wanted: &Environment, seed: &[u8]) -> Variables {
+    let (new, mut made) = (to_generate(pass, wanted), Variables::new());
+    for (name, need) in new.iter().filter(|(_, need)| need.token.is_none()) {
+        made.insert((*name).to_owned(), ByteString(generated::text(seed, name, need).into_bytes()));
+    }
+    for (name, token) in new.iter().filter_map(|(name, need)| Some((*name, need.token.as_ref()?))) {
+        let key = made.get(&token.signed_with).map(|key| key.0.as_slice()).or(wanted.get(&token.signed_with));
+        let Some(key) = key.filter(|key| !key.is_empty()) else { continue };
+        let signed = generated::token(token, key, pass.now.as_second());
+        made.insert(name.to_owned(), ByteString(signed.into_bytes()));
+    }
+    made
 }
 
 /// Ends the pass if it makes any. The write fails when somebody has changed the config vars meanwhile, so it never
 /// replaces a value.
 pub(super) fn generate(pass: &Pass<'_>, wanted: &Environment) -> Step {
-    let new = to_generate(pass, wanted);
-    if new.is_empty() {
+    if to_generate(pass, wanted).is_empty() {
         return Ok(());
     }
     let Some(seed) = &pass.observed.answers.random else { return ask(Question::Random) };
-    let mut secret = environment::config_secret(pass);
-    let made = new.iter().map(|name| ((*name).to_owned(), ByteString(project::keyed(seed, name).into_bytes())));
+    let made = generated_values(pass, wanted, seed);
+    if made.is_empty() {
+        return Ok(());
+    }
+    let (mut secret, new) = (environment::config_secret(pass), Vec::from_iter(made.keys().cloned()));
     secret.data.get_or_insert_default().extend(made);
     // They speak of the change before this one.
     let marks = secret.annotations_mut();

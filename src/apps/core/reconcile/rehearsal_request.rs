@@ -9,7 +9,6 @@
 use std::mem;
 
 use bko_base::{json, printable};
-use k8s_openapi::ByteString;
 use kube_core::ResourceExt as _;
 
 use super::context::{Pass, State, Step, ask, hash, owns};
@@ -226,9 +225,8 @@ fn candidate(pass: &mut Pass<'_>, deploy: &RehearsalRequest, origin: Origin) -> 
 /// The app's config vars, with a throwaway value for each that a real deploy would generate.
 fn with_generated(pass: &Pass<'_>, deploy: &RehearsalRequest) -> Variables {
     let mut config = environment::config_vars(pass);
-    for name in config_vars::to_generate(pass, &Environment::wanted(pass, &config)) {
-        let value = project::keyed(&pass.settings.key, &format!("dry run {} {} {name}", pass.id, deploy.request));
-        config.insert(name.to_owned(), ByteString(value.into_bytes()));
-    }
+    let seed = project::keyed(&pass.settings.key, &format!("dry run {} {}", pass.id, deploy.request));
+    let made = config_vars::generated_values(pass, &Environment::wanted(pass, &config), seed.as_bytes());
+    config.extend(made);
     config
 }

@@ -55,7 +55,7 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     }
     if let Some(file) = report.file.as_ref().filter(|file| !file.is_built_by(&order.source, &order.settings)) {
         // Secrets and the time limit are part of the Job, so only a new one can have the file's.
-        farm.log.say(&format!("{} changes the build settings, so a new build will use them", file.place));
+        farm.log.say(&source_file::why_not_built(file, &order.source)?);
         return Ok(());
     }
     let (secrets, tree) = (secrets(&mut farm)?, open(&farm, whole.root())?);

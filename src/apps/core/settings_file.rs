@@ -11,6 +11,7 @@ pub mod protections;
 mod reader;
 mod shpyrd;
 pub mod source;
+mod stack;
 
 use bko_base::document::{self, Document};
 use bko_base::fault::Fault;
@@ -24,6 +25,7 @@ pub use self::apply::{
 };
 pub use self::find::{File, find};
 pub use self::keys::parse;
+pub use self::stack::has_only_process_images;
 use crate::api::{Access, Exposure};
 
 /// The first that is there counts.
@@ -143,13 +145,15 @@ fn stray(file: &Value) -> Option<(Vec<&str>, String)> {
     })
 }
 
-/// The path from `key` down to a closing key. Variables and the inputs of a catalog may have any name.
+/// The path from `key` down to a closing key. Variables and the inputs of a catalog may have any name, and a site
+/// has an `access` of its own.
 fn misplaced<'a>(key: &'a str, value: &'a Value) -> Option<Vec<&'a str>> {
-    let below =
-        value.as_object().filter(|_| !["env", "catalog"].contains(&key))?.iter().find_map(|(name, inner)| {
+    let below = value.as_object().filter(|_| !["env", "catalog", "sites"].contains(&key))?.iter().find_map(
+        |(name, inner)| {
             let closes = CLOSING.contains(&name.as_str()) && inner.as_str().is_some_and(is_closed);
             if closes { Some(vec![name.as_str()]) } else { misplaced(name, inner) }
-        })?;
+        },
+    )?;
     Some([key].into_iter().chain(below).collect())
 }
 

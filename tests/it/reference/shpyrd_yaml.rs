@@ -7,7 +7,7 @@ use super::fields::{Field, Fields, schema_of};
 use super::{Page, in_code};
 
 /// The keys that no App has: path, type, meaning, and a file that uses the key.
-const OF_THE_FILE: [[&str; 4]; 11] = [
+const OF_THE_FILE: [[&str; 4]; 12] = [
     ["name", "string", "The app that commands in this folder mean.", "name: shop"],
     ["project", "string", "The same as `name`.", "project: shop"],
     ["app", "string", "The same as `name`.", "app: shop"],
@@ -34,10 +34,16 @@ const OF_THE_FILE: [[&str; 4]; 11] = [
         "Short for `resources.limits.memory`.",
         "processes: {web: {memory: 1Gi}}",
     ],
+    [
+        "processes.*.files[].source",
+        "string",
+        "A text file in the app's folder, which a deploy reads as `content`.",
+        "processes: {web: {files: [{path: /etc/app.conf, source: app.conf}]}}",
+    ],
 ];
 
 /// What the file adds to a field of an App: path, a further type, more of its meaning, and a file that shows it.
-const ADDED: [[&str; 4]; 18] = [
+const ADDED: [[&str; 4]; 24] = [
     ["env", "map of string", "A change makes a release.", "env: {A: a}"],
     ["build.env", "map of string", "", "build: {env: {A: a}}"],
     [
@@ -89,10 +95,31 @@ const ADDED: [[&str; 4]; 18] = [
         "With a `ReadWriteOnce` volume, keep it well below `rollout.deadline`.",
         "processes: {web: {stopTimeout: 1m}}",
     ],
+    ["processes", "", "There may be 64.", "processes: {web: {}}"],
+    [
+        "processes.*.env",
+        "",
+        "There may be 1,000. A number or a boolean is read as text, and a key without a value as empty text.",
+        "processes: {db: {env: {WORKERS: 2}}}",
+    ],
+    ["processes.*.user", "number", "", "processes: {db: {user: 999}}"],
+    [
+        "processes.*.files",
+        "",
+        "There may be 100, of 256 KiB each. The `env` and `files` of all processes may have 512 KiB together.",
+        "processes: {web: {files: [{path: /etc/app.conf, content: a}]}}",
+    ],
+    ["processes.*.sharedMemory", "", "It may be `1Mi` to `64Gi`.", "processes: {db: {sharedMemory: 1Gi}}"],
+    [
+        "config.*.token.claims",
+        "map",
+        "They may have 1,000 characters.",
+        "config: {JWT: {generate: true, token: {signedWith: KEY, claims: {role: anon}}}}",
+    ],
     [
         "config",
         "",
-        "There may be 200. Each counts only while no config var, `env`, add-on or variable of the installation gives \
+        "There may be 1,000. Each counts only while no config var, `env`, add-on or variable of the installation gives \
          that name; for `generate` and `required`, an empty value counts as none.",
         "config: {KEY: {generate: true}}",
     ],

@@ -247,6 +247,9 @@ fn ended(
     }
     status.source_file = report.file.as_ref().map(|file| json::to_value(file).to_string());
     match (&report.file, &report.digest) {
+        (Some(file), None) if crate::settings_file::has_only_process_images(&file.settings) => {
+            return Ok((BuildPhase::Superseded, format!("every process in {} has its own image", file.place)));
+        }
         (Some(file), None) => {
             return Ok((BuildPhase::Superseded, format!("{} requires different build settings", file.place)));
         }

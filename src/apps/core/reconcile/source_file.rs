@@ -82,6 +82,11 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     if !following.may_open(is_automatic) {
         check_opens_nothing(&app, &file).map_err(|why| refusal("AccessForbidden", why))?;
     }
+    let is_imageless = settings_file::has_only_process_images(&file.settings);
+    // Without a build there is no image that could hold the release back.
+    if let Some(wanted) = file.settings.access.filter(|_| is_imageless && !following.may_set_access) {
+        settings_file::check_access(&file.place, present, wanted).map_err(|why| refusal("AccessForbidden", why))?;
+    }
     // A stricter access holds the image back by itself, until an admin has closed the app.
     file.settings.access.take_if(|_| !following.may_set_access);
     let live = pass.release(pass.status.live_release).map(|live| &live.spec.bindings[..]);
@@ -93,6 +98,7 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
             .map_err(|why| refusal("SwitchRefused", why))?;
     }
     settings_file::apply(&file.settings, &mut app);
+    app.spec.source.take_if(|_| is_imageless);
     if let Some(source) = &mut app.spec.source {
         (source.sub_path, source.app_path) = (file.sub_path, file.app_path);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kube_core::ResourceExt as _;
 
-use super::protections;
+use super::{has_only_process_images, protections};
 use crate::api::annotation::{ADDED_DOMAINS, INHERITED_EXPOSURE};
 use crate::api::{Access, App, AppSpec, Exposure, Process};
 use crate::sites;
@@ -23,7 +23,7 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
     if let Some(access) = spec.access {
         assign_access(app, access);
     }
-    keep_scaling(app, &mut spec.processes);
+    keep_scaling(app, &mut spec.processes, !has_only_process_images(settings));
     sites::keep_access(&app.spec, &mut spec.processes);
 
     // Every field is named, so that a new key does not compile until it is taken from one side. Sections are moved
@@ -58,17 +58,19 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
 }
 
 /// Gives the file's process types the instances and sizes that `scale` and `resize` have set, unless it names others.
-fn keep_scaling(app: &App, processes: &mut BTreeMap<String, Process>) {
+/// Only with `has_app_image` can a process type run that the file does not name.
+fn keep_scaling(app: &App, processes: &mut BTreeMap<String, Process>, has_app_image: bool) {
     for (name, old) in &app.spec.processes {
         // A type that only an earlier file defined, or misspelt, goes with that file.
         let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));
-        if runs && old.command.is_empty() && (old.replicas.is_some() || old.size.is_some()) {
+        let is_of_app_image = has_app_image && old.image.is_none() && old.command.is_empty();
+        if runs && is_of_app_image && (old.replicas.is_some() || old.size.is_some()) {
             processes.entry(name.clone()).or_default();
         }
-        let Some(Process { replicas, autoscale, schedule, size, resources, .. }) = processes.get_mut(name) else {
+        let Some(Process { replicas, autoscale, schedule, once, size, resources, .. }) = processes.get_mut(name) else {
             continue;
         };
-        if replicas.is_none() && autoscale.is_none() && schedule.is_none() {
+        if replicas.is_none() && autoscale.is_none() && schedule.is_none() && !*once {
             *replicas = old.replicas;
         }
         if size.is_none() && resources.is_none() {

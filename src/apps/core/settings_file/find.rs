@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bko_base::fault::Fault;
 
+use super::stack::UnreadFile;
 use super::{NAMES, SHARED_NAME, foreign, parse};
 use crate::api::AppSpec;
 
@@ -25,6 +26,8 @@ pub struct File {
     pub warnings: Vec<Fault>,
     /// The fields of an App that it covers.
     pub settings: AppSpec,
+    /// The mounted files that [`Self::read_sources`] has yet to fill.
+    pub(super) unread: Vec<UnreadFile>,
 }
 
 /// The file among those that `load` gives by name, and notes about those that are passed over.

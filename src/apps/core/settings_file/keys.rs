@@ -10,7 +10,7 @@ use kube_core::CustomResourceExt as _;
 use serde_json::{Value, json};
 
 use super::reader::Reader;
-use super::{COVERED, File, OWN, is_extension, protections, shpyrd};
+use super::{COVERED, File, OWN, is_extension, protections, shpyrd, stack};
 
 /// Reads the whole file at `place`.
 ///
@@ -46,6 +46,7 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
         }
         list_variables(env);
     }
+    let unread = stack::translate(&reader, &mut raw)?;
     let mut path = Vec::new();
     if let Err(why) = known(&mut raw, &SCHEMA, &mut path) {
         return Err(reader.fault(&Vec::from_iter(path.iter().map(String::as_str)), &why));
@@ -68,7 +69,7 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
     })?;
     settings.switched_off = protections::switched_off(&raw);
     shpyrd::rename_types(&mut reader, &mut settings)?;
-    Ok(File { place: place.into(), name, create, sub_path, context, warnings: reader.warnings, settings })
+    Ok(File { place: place.into(), name, create, sub_path, context, warnings: reader.warnings, settings, unread })
 }
 
 /// `{A: a}` → `[{name: A, value: a}]`.
@@ -88,6 +89,7 @@ fn schema() -> Value {
     for key in shpyrd::LIMITS {
         keys["processes"]["additionalProperties"]["properties"][key] = Value::Null;
     }
+    keys["processes"]["additionalProperties"]["properties"]["files"]["items"]["properties"]["source"] = Value::Null;
     json!({"properties": keys})
 }
 

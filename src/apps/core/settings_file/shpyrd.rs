@@ -150,6 +150,8 @@ pub(super) fn rename_types(reader: &mut Reader<'_>, settings: &mut AppSpec) -> R
                 let message = format!("another process type is also named \"{plain}\"; rename one");
                 return Err(reader.fault(&["processes", &name], &message));
             }
+            let awaited = settings.processes.values_mut().flat_map(|process| &mut process.after);
+            awaited.filter(|other| **other == name).for_each(|other| other.clone_from(&plain));
             reader.warn(&["processes", &name], &format!("runs as \"{plain}\""));
         }
     }

@@ -9,7 +9,7 @@ use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::File;
+use super::{File, has_only_process_images};
 use crate::api::annotation::{DEPLOYED_AT, SETTINGS_FROM_SOURCE};
 use crate::api::{App, AppSpec, BuildSettings, Source};
 
@@ -98,11 +98,20 @@ impl SourceFile {
     /// With the paths that `app deploy` in the file's `folder` would build.
     ///
     /// # Errors
-    /// A path leads out of the source, or the settings are too large.
-    pub fn new(folder: &str, File { place, sub_path, context, settings, .. }: File) -> Result<Self, String> {
+    /// A path leads out of the source, the settings are too large, or [`File::read_sources`] has not been called.
+    pub fn new(folder: &str, File { place, sub_path, context, settings, unread, .. }: File) -> Result<Self, String> {
+        if !unread.is_empty() {
+            return Err(format!("the files that {place} names as a source have not been read"));
+        }
         if json!(settings).to_string().len() > LARGEST {
             let most = LARGEST >> 10;
-            return Err(format!("{place} has more than {most} KiB of settings; keep long values in config vars"));
+            let has_files = settings.processes.values().any(|process| !process.files.is_empty());
+            let remedy = if has_files {
+                "mounted files count too, so run `bko-install app deploy` in a checkout"
+            } else {
+                "keep long values in config vars"
+            };
+            return Err(format!("{place} has more than {most} KiB of settings; {remedy}"));
         }
         let outside = |key: &str, way: &str| format!("{place}: {key}: \"{way}\" points outside the source");
         let (top, own) = match (sub_path, context) {
@@ -122,12 +131,14 @@ impl SourceFile {
         Ok(Self { place, folder: folder.into(), sub_path, app_path, settings })
     }
 
-    /// Whether a build of this source with these settings makes the image that the file asks for.
+    /// Whether a build of this source with these settings makes the image that the file asks for. A file in which
+    /// every process type has its own image asks for none.
     pub fn is_built_by(&self, source: &Source, settings: &BuildSettings) -> bool {
         let own = &self.settings.build;
         // A Build has an architecture also where its App names none.
         let arch = if own.arch.is_empty() { &settings.arch } else { &own.arch };
-        (&self.sub_path, &self.app_path) == (&source.sub_path, &source.app_path)
+        !has_only_process_images(&self.settings)
+            && (&self.sub_path, &self.app_path) == (&source.sub_path, &source.app_path)
             && *settings == BuildSettings { arch: arch.clone(), ..own.clone() }
     }
 }

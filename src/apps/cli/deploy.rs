@@ -39,7 +39,8 @@ pub(super) struct DeployArgs {
 
 #[derive(Args)]
 pub(super) struct SourceArgs {
-    /// The folder with the source and shpyrd.yaml. Its last commit is deployed
+    /// The folder with the source and shpyrd.yaml. Its last commit is deployed. A file in which every process has its
+    /// own image needs no commit
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
     /// Read the settings from this file on disk, instead of shpyrd.yaml
@@ -99,9 +100,9 @@ pub(super) async fn prepare(
     if !folder.is_dir() {
         return Err(usage(format!("{} is not a folder", folder.display())));
     }
-    let uploads = args.image.is_none() && args.git.is_none();
-    let commit = (uploads && !args.working_tree).then(|| Commit::of(folder)).transpose()?;
-    let committed = commit.as_ref().map(|commit| Tree::of(folder, Some(commit))).transpose()?;
+    let is_of_folder = args.image.is_none() && args.git.is_none();
+    let (commit, committed) =
+        (is_of_folder && !args.working_tree).then(|| last_commit(args)).transpose()?.flatten().unzip();
     let warn_if_behind = |top: &Path| {
         if commit.is_some() && Commit::is_behind(top) {
             cli.say("warning: uncommitted changes are not deployed; commit them, or pass --working-tree");
@@ -109,7 +110,12 @@ pub(super) async fn prepare(
     };
     // Who has just mended the file on disk must learn why its fault stays.
     let file = settings(cli, args, committed.as_ref()).inspect_err(|_| warn_if_behind(folder))?;
-    let context = file.as_ref().filter(|_| args.image.is_none()).map(|file| Context::of(folder, file));
+    let builds = args.image.is_none() && !file.as_ref().is_some_and(needs_no_source);
+    if !builds && args.git.is_some() {
+        let failure = usage("every process has its own image, so there is nothing to build from the repository");
+        return Err(failure.hint("deploy this folder without --git, or pass --settings-from-source"));
+    }
+    let context = file.as_ref().filter(|_| builds).map(|file| Context::of(folder, file));
     let context = context.transpose()?.flatten();
     let top = context.as_ref().map_or(folder, |context| &context.folder);
     warn_if_behind(top);
@@ -138,7 +144,7 @@ pub(super) async fn prepare(
         may_not_set_access: false,
         image: args.image.clone(),
         switch_to: args.switch_to.clone(),
-        source: args.image.is_none().then(|| source(args, file.as_ref(), context.as_ref())),
+        source: builds.then(|| source(args, file.as_ref(), context.as_ref())),
         settings: file.map(Settings::from),
         subject: commit.as_ref().map(|commit| commit.subject.clone()),
         author: None,
@@ -147,7 +153,7 @@ pub(super) async fn prepare(
     if !is_dry {
         super::addons::switch::ask(&app, &mut deploy).await.map_err(advise)?;
     }
-    if uploads {
+    if is_of_folder && builds {
         // What would be refused is not packed.
         let checked = app.check(&deploy).await.map_err(advise)?;
         context.iter().for_each(|context| cli.say(&format!("The source includes all of {}", context.folder.display())));
@@ -158,6 +164,28 @@ pub(super) async fn prepare(
         deploy.source = deploy.source.map(|source| Source { blob, ..source });
     }
     Ok((app, deploy))
+}
+
+fn needs_no_source(file: &File) -> bool {
+    settings_file::has_only_process_images(&file.settings)
+}
+
+/// The commit to deploy, and its files. None if no settings are committed, and those on the disk need no source.
+fn last_commit(args: &SourceArgs) -> Outcome<Option<(Commit, Tree)>> {
+    let on_disk = match &args.file {
+        Some(path) => file::open(path).ok(),
+        None => file::read(&args.folder).ok().flatten(),
+    };
+    let needs_no_commit = on_disk.as_ref().is_some_and(needs_no_source);
+    let commit = match Commit::of(&args.folder) {
+        Err(_) if needs_no_commit => return Ok(None),
+        found => found?,
+    };
+    let tree = Tree::of(&args.folder, Some(&commit))?;
+    let has_settings =
+        || args.file.is_none() && file::NAMES.into_iter().any(|name| tree.text(Path::new(name)).is_some());
+    let is_deployed = !needs_no_commit || has_settings();
+    Ok(is_deployed.then_some((commit, tree)))
 }
 
 /// The name of the folder's settings file, committed or not.
@@ -182,10 +210,17 @@ fn settings(cli: &Cli, args: &SourceArgs, committed: Option<&Tree>) -> Outcome<O
         Some(tree) => tree.text(Path::new(name)),
         None => file::on_disk(&args.folder.join(name)),
     };
-    let (file, notes) = match &args.file {
+    let (mut file, notes) = match &args.file {
         Some(path) => (Some(file::open(path)?), Vec::new()),
         None => settings_file::find(&args.folder, load).map_err(usage)?,
     };
+    let load_mounted = |name: &str| match committed {
+        Some(tree) => tree.bytes(Path::new(name)),
+        None => file::inside(&args.folder, name),
+    };
+    if let Some(file) = &mut file {
+        file.read_sources(load_mounted).map_err(usage)?;
+    }
     notes.iter().for_each(|note| cli.say(note));
     match &file {
         Some(file) => cli.say(&format!("Using the settings of {}", file.place)),

@@ -44,6 +44,16 @@ pub(super) fn on_disk(path: &Path) -> Option<io::Result<String>> {
     path.exists().then(|| text_at(path))
 }
 
+/// The content of a file below a folder, if there is one. A settings file that came with a clone must not send off
+/// what lies around the clone, or the credentials in its `.git`.
+pub(super) fn inside(folder: &Path, name: &str) -> Option<io::Result<Vec<u8>>> {
+    let (top, path) = (folder.canonicalize().ok()?, folder.join(name).canonicalize().ok()?);
+    if !path.strip_prefix(&top).is_ok_and(|way| way.iter().all(|part| !part.eq_ignore_ascii_case(".git"))) {
+        return Some(Err(io::Error::other("it is outside of the folder, or in .git")));
+    }
+    path.is_file().then(|| std::fs::File::open(&path).and_then(bytes))
+}
+
 /// The file that somebody has named.
 pub(super) fn open(path: &Path) -> Outcome<File> {
     let place = path.display().to_string();
@@ -89,5 +99,22 @@ mod tests {
         };
         assert!(!is_ours("app.yaml", "runtime: python312\n"));
         assert!(is_ours("app.yaml", "name: shop\n") && is_ours("shpyrd.yaml", "runtime: python312\n"));
+    }
+
+    #[test]
+    #[cfg(unix)]
+    #[expect(clippy::disallowed_methods, reason = "it looks at files")]
+    fn a_mounted_file_is_never_read_from_outside_of_its_folder() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = root.path().join("app");
+        std::fs::create_dir_all(folder.join(".git")).unwrap();
+        for name in ["other", "app/own", "app/.git/config"] {
+            std::fs::write(root.path().join(name), name).unwrap();
+        }
+        std::os::unix::fs::symlink("../other", folder.join("outward")).unwrap();
+        std::os::unix::fs::symlink("own", folder.join("inward")).unwrap();
+        assert_eq!(inside(&folder, "inward").unwrap().unwrap(), b"app/own");
+        assert!(inside(&folder, "outward").unwrap().is_err() && inside(&folder, ".git/config").unwrap().is_err());
+        assert!(inside(&folder, "missing").is_none() && inside(&folder, ".").is_none());
     }
 }

@@ -4,8 +4,9 @@ mod databases;
 
 use std::fmt::{self, Display, Formatter};
 
-use bko_apps_core::api::{AppPhase, AppStatus, BuildFailure, Release};
+use bko_apps_core::api::{App, AppPhase, AppStatus, BuildFailure, Release};
 use bko_apps_core::marker::Subject;
+use bko_apps_core::root;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,10 @@ impl Cause {
             return Self::of_build(app, number, failure);
         }
         let own = status.hint.clone().filter(|_| ready(&status.conditions).0 == reason);
+        if own.is_none() && reason == "RootImage" && ctx.app().await.is_ok_and(|found| has_process_image(&found)) {
+            let hint = format!("ask an administrator to run `{}`; the deploy then continues", root::consent(app));
+            return Self { hint: Some(hint), ..cause };
+        }
         let logs = format!("see the app's output with `bko-install app logs -n 20 -a {app}`");
         Self { hint: own.or((reason == "CrashLoop").then_some(logs)), ..cause }
     }
@@ -69,6 +74,10 @@ impl Cause {
         let reason = ready(&status.conditions).0.to_owned();
         Some(Self { reason, message: status.cause?, tail: status.log_tail, hint: status.hint })
     }
+}
+
+fn has_process_image(app: &App) -> bool {
+    app.spec.processes.values().any(|process| process.image.is_some())
 }
 
 impl Display for Cause {

@@ -102,6 +102,9 @@ impl Change {
                     let hint = format!("to {verb} this cron job, run `bko-install app schedules {verb} {name}`");
                     return Err(if name == "release" { usage(why) } else { usage(why).hint(hint) });
                 }
+                if process.once {
+                    return Err(usage(format!("\"{name}\" runs once, so it has no instances to scale")));
+                }
                 if process.autoscale.is_some() {
                     let hint = "change its `autoscale` in shpyrd.yaml";
                     return Err(
@@ -179,13 +182,26 @@ impl Change {
 }
 
 fn deployed(app: &mut App) -> Outcome {
-    if app.spec.source.is_none() && app.spec.image.is_none() {
+    if app.spec.source.is_none() && app.spec.image.is_none() && !app.spec.is_imageless() {
         return Err(because(Reason::Refused, "nothing is deployed yet").hint("run `bko-install app deploy`"));
     }
     Ok(())
 }
 
+/// An app whose processes have their own images has none for a further process type.
+fn check_images(app: &App) -> Outcome {
+    let spec = &app.spec;
+    let has_own_images = spec.processes.values().any(|process| process.image.is_some());
+    let lacking = spec.processes.iter().find(|(_, process)| process.image.is_none());
+    match lacking.filter(|_| has_own_images && spec.source.is_none() && spec.image.is_none()) {
+        Some((name, _)) => Err(usage(format!("process type \"{name}\" has no image, and the app has none of its own"))
+            .hint("add the process type to shpyrd.yaml with an `image`, and deploy")),
+        None => Ok(()),
+    }
+}
+
 pub(super) fn check(app: &App, config: Option<&Config>) -> Outcome {
+    check_images(app)?;
     let checked = config.map_or(Ok(()), |config| validate::spec(&app.spec, config));
     checked.map_err(|problem| usage(format!("{} ({})", problem.message, problem.reason)))
 }
@@ -242,4 +258,24 @@ pub(super) async fn observed(ctx: &Context, written: &App) -> Outcome<App> {
     let generation = written.metadata.generation;
     let is_seen = |app: &App| app.status.as_ref().is_some_and(|status| status.observed_generation >= generation);
     until(|| async { Ok(Some(ctx.app().await?).filter(is_seen)) }).await
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn app(spec: Value) -> App {
+        App::new("shop", bko_base::json::from_value(&spec).unwrap())
+    }
+
+    #[test]
+    fn an_app_of_only_process_images_is_deployed_and_takes_no_process_without_an_image() {
+        assert!(deployed(&mut app(json!({"processes": {"db": {"image": "mongo"}}}))).is_ok());
+        assert!(deployed(&mut app(json!({"processes": {"web": {}}}))).is_err());
+        let mixed = json!({"db": {"image": "mongo"}, "worker": {"command": ["work"]}});
+        assert!(check(&app(json!({"processes": mixed})), None).is_err());
+        assert!(check(&app(json!({"processes": mixed, "image": "shop"})), None).is_ok());
+    }
 }

@@ -15,7 +15,7 @@ use super::follow::Goal;
 use super::update::set_annotation;
 use super::{addons, version, volumes};
 
-/// What to release: an image, or a source.
+/// What to release: an image, a source, or only settings in which every process type has its own image.
 #[derive(Debug, Default)]
 pub struct Deploy {
     /// An image to run as it is.

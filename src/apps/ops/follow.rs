@@ -275,6 +275,10 @@ impl Request {
         let Some(live) = live.map(|release| release.spec) else { return Ok(None) };
         let is_own = match &app.spec.source {
             Some(_) => live.build > self.before.latest_build,
+            // Only a rollback brings other images than those that the processes name.
+            None if app.spec.is_imageless() => {
+                live.rollback_to.is_none() || status.live_release == self.before.live_release
+            }
             None => {
                 Before::of(status).image != self.before.image
                     && status.image.as_ref().is_some_and(|new| new.image == *live.app_image())

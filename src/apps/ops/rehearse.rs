@@ -2,7 +2,7 @@
 //!
 //! It writes one annotation. The App's spec, its version and the request that others may follow stay as they are.
 
-use bko_apps_core::api::{API_VERSION, App, annotation};
+use bko_apps_core::api::{API_VERSION, App, Process, annotation};
 use bko_apps_core::rehearsal_request;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -61,18 +61,31 @@ pub(crate) async fn submit(ctx: &Context, deploy: Deploy, note: Option<String>) 
     Ok(RehearsalRequest { request })
 }
 
-/// Refuses a deploy that is to be rehearsed, if the cluster would release it without that.
+/// Refuses a deploy that is to be rehearsed or has the settings of a stack, if the cluster would ignore that.
 pub(super) async fn require_for(ctx: &Context, deploy: &Deploy) -> Outcome {
+    if deploy.settings.as_ref().is_some_and(|settings| settings.spec.processes.values().any(has_stack_settings)) {
+        // That kind came with stacks. The API server of an older installation drops their fields.
+        require_kind(ctx, "MariaDB", "run a process with its own image, variables, files or hosts").await?;
+    }
     let is_enabled = deploy.settings.as_ref().is_some_and(|settings| settings.spec.rehearsal.enabled);
     if deploy.rehearse.unwrap_or(is_enabled) { require(ctx, "rehearse a release").await } else { Ok(()) }
+}
+
+fn has_stack_settings(process: &Process) -> bool {
+    let Process { image, env, files, sites, once, .. } = process;
+    image.is_some() || !env.is_empty() || !files.is_empty() || !sites.is_empty() || *once
 }
 
 /// Fails if the installation is older than rehearsals and restore points. Its controller would pass over what it does
 /// not know. Everybody may ask for the kinds, unlike for the installation's settings.
 pub(super) async fn require(ctx: &Context, what: &str) -> Outcome {
+    require_kind(ctx, "Rehearsal", what).await
+}
+
+async fn require_kind(ctx: &Context, needed: &str, what: &str) -> Outcome {
     let kinds = ask("list the kinds of apps", unless(404, ctx.client.list_api_group_resources(API_VERSION))).await?;
     let has = |kind: &str| kinds.iter().flat_map(|all| &all.resources).any(|one| one.kind == kind);
-    if has("App") && !has("Rehearsal") {
+    if has("App") && !has(needed) {
         let failure = refused(format!("this cluster runs an older version of the platform, which cannot {what}"));
         return Err(failure.hint("upgrade the cluster with `bko-install cluster init`"));
     }

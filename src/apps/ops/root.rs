@@ -50,12 +50,13 @@ pub async fn allow(ctx: &Context, allowed: bool) -> Outcome<Option<Effect>> {
         // The controller watches no namespace.
         annotate_app(&ctx.api(), name, &[(annotation::REQUEST, Some(uuid()?))]).await?;
     }
-    let live = ctx.release(status.live_release).await?.and_then(|release| release.spec.run_as);
-    Ok(match live {
-        Some(user) if !allowed && user.allowed => Some(Effect::RootCannotStart),
-        _ if !allowed => None,
-        _ if waits => Some(Effect::DeployResumes),
-        Some(user) if user.uid == 0 && !user.allowed => Some(Effect::NeedsRelease),
-        _ => None,
+    let live = ctx.release(status.live_release).await?.map(|release| release.spec).unwrap_or_default();
+    let mut users = live.run_as.iter().chain(live.resolved.values().filter_map(|process| process.run_as.as_ref()));
+    Ok(if !allowed {
+        users.any(|user| user.allowed).then_some(Effect::RootCannotStart)
+    } else if waits {
+        Some(Effect::DeployResumes)
+    } else {
+        users.any(|user| user.uid == 0 && !user.allowed).then_some(Effect::NeedsRelease)
     })
 }

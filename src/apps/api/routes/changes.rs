@@ -28,7 +28,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let developer = Need::Project(Right::Change);
     let post = |path, id, label, summary| change(Method::POST, path, id, label, summary).versioned();
     let checks = "Validates a deploy before its source is packed, without changing anything.";
-    let deploys = "Deploys a source archive, a Git repository or a prebuilt image.";
+    let deploys = "Deploys a source archive, a Git repository, a prebuilt image, or processes with their own images.";
     let rehearses = "Builds and rehearses a deploy, without releasing it.";
     let sets = "Sets and unsets config vars, in one release.";
     let uploads = "Uploads a gzipped tar archive of up to 512 MiB.";
@@ -119,11 +119,16 @@ async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
 
 /// A deploy that names what it is of, and its note.
 async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
-    if body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none() {
-        return Err(usage("expected one of image, git and blob"));
-    }
+    let names_nothing = body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none();
     let note = body.note.take();
-    Ok((permitted(call, query, body).await?, note))
+    let deploy = permitted(call, query, body).await?;
+    // Only settings in which every process has its own image are read as neither an image nor a source.
+    if names_nothing && (deploy.image.is_some() || deploy.source.is_some()) {
+        return Err(
+            usage("expected one of image, git and blob").hint("or send settings in which every process has an image")
+        );
+    }
+    Ok((deploy, note))
 }
 
 /// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{AppSpec, Blob, Git, Source};
-use bko_apps_core::settings_file::protections;
+use bko_apps_core::settings_file::{has_only_process_images, protections};
 use bko_apps_core::validate;
 use bko_base::printable;
 use bko_base::value::strict;
@@ -23,7 +23,7 @@ pub(in crate::api) const MOST_NAMED: usize = 100;
 pub(in crate::api) const LONGEST_TEXT: usize = 4096;
 const MOST_INSTANCES: i32 = 1000;
 
-/// What to release: one of `image`, `git` and `blob`.
+/// What to release: one of `image`, `git` and `blob`, or only `settings` in which every process has its own `image`.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Deployment {
@@ -196,7 +196,8 @@ impl Deployment {
         }
     }
 
-    /// One that names nothing to release stands for an archive that is still to be packed.
+    /// One that names nothing to release stands for an archive that is still to be packed, unless its settings need
+    /// no source.
     pub(in crate::api) fn read(self) -> Outcome<Deploy> {
         let Self { image, git, blob, sub_path, app_path, settings, switch_to, subject, author, rehearse, .. } = self;
         let is_source = git.is_some() || blob.is_some() || sub_path.is_some() || app_path.is_some();
@@ -223,7 +224,9 @@ impl Deployment {
         }
         let place = printable::line(self.settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
-        let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
+        let needs_source = !settings.as_ref().is_some_and(|settings| has_only_process_images(&settings.spec));
+        let source =
+            (image.is_none() && (is_source || needs_source)).then_some(Source { git, blob, sub_path, app_path });
         Ok(Deploy { image, switch_to, source, settings, subject, author, rehearse, ..Deploy::default() })
     }
 }
@@ -254,9 +257,10 @@ fn read_settings(raw: Value) -> Outcome<AppSpec> {
 fn drop_empty(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(drop_empty),
-        Value::Object(fields) => fields.retain(|_, field| {
+        Value::Object(fields) => fields.retain(|key, field| {
             drop_empty(field);
-            ![Value::Null, json!(false), json!(""), json!([]), json!({})].contains(field)
+            let is_default = key == "transport" && field.as_str() == Some("tcp");
+            !is_default && ![Value::Null, json!(false), json!(""), json!([]), json!({})].contains(field)
         }),
         _ => {}
     }

@@ -42,7 +42,7 @@ impl Tree {
     }
 
     /// The content of the small file that a path leads to, if there is one.
-    pub(super) fn bytes(&self, path: &Path) -> Option<io::Result<Vec<u8>>> {
+    pub(in crate::cli) fn bytes(&self, path: &Path) -> Option<io::Result<Vec<u8>>> {
         let Some((path, _)) = self.resolve(path) else {
             return Some(Err(io::Error::other("the link points outside the source, or forms a loop")));
         };

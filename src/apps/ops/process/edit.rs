@@ -109,7 +109,7 @@ pub(crate) struct ProcessChange {
     sleep_after: Option<String>,
     /// What a browser gets while it wakes: `wait` or `page`.
     resuming: Option<String>,
-    /// A volume to mount, or to move to another path.
+    /// A volume or a folder of it to mount, or to move to another path. A read-only mount stays so.
     pub(super) mount: Option<Mount>,
     /// The name of a volume to mount no longer.
     unmount: Option<String>,
@@ -220,11 +220,15 @@ impl ProcessChange {
             }
             mounts.retain(|mount| mount.name != *name);
         }
-        if let Some(Mount { name, path, .. }) = &self.mount {
-            let path = text("mount.path", path)?.unwrap_or_default();
-            match mounts.iter_mut().find(|mount| mount.name == *name) {
-                Some(mount) => mount.path = path,
-                None => mounts.push(Mount { name: name.clone(), path, ..Mount::default() }),
+        if let Some(wanted) = &self.mount {
+            let path = text("mount.path", &wanted.path)?.unwrap_or_default();
+            match mounts.iter_mut().find(|mount| mount.name == wanted.name && mount.sub_path == wanted.sub_path) {
+                Some(mount) => {
+                    mount.path = path;
+                    mount.read_only |= wanted.read_only;
+                    mount.fill = wanted.fill.or(mount.fill);
+                }
+                None => mounts.push(Mount { path, ..wanted.clone() }),
             }
         }
         Ok(())
@@ -360,5 +364,17 @@ mod tests {
             let fault = after(&json!({}), change).unwrap_err();
             assert!(fault.starts_with(want), "{fault}");
         }
+    }
+
+    #[test]
+    fn a_change_keeps_the_settings_of_a_stack() {
+        let mount = json!({"name": "a", "path": "/a", "readOnly": true, "fill": false});
+        let mut process = json!({"image": "mongo", "env": {"A": "a"}, "after": ["web"], "volumes": [mount]});
+        let moved = after(&process, json!({"port": 81, "mount": {"name": "a", "path": "/b"}})).unwrap();
+        (process["port"], process["volumes"][0]["path"]) = (json!(81), json!("/b"));
+        assert_eq!(moved, process);
+        let folder = json!({"name": "a", "path": "/c", "subPath": "c"});
+        let both = after(&process, json!({"mount": folder})).unwrap();
+        assert_eq!(both["volumes"], json!([process["volumes"][0], folder]));
     }
 }

@@ -68,3 +68,11 @@ fn a_scale_has_limits() {
     let asked = [json!({"web": 0}), json!({"web": -1}), json!({"web": 1001}), json!({"a,b": 1}), json!({})];
     assert_eq!(asked.map(is_taken), [true, false, false, false, false]);
 }
+
+#[test]
+fn settings_of_only_process_images_need_no_source() {
+    let has_source = |processes: Value| deploy(json!({"settings": {"processes": processes}})).unwrap().source.is_some();
+    let broker = json!({"image": "mosquitto", "publicPorts": [{"port": 1883, "transport": "tcp"}]});
+    assert!(!has_source(json!({"broker": broker})));
+    assert!(has_source(json!({"broker": broker, "web": {}})));
+}

@@ -21,6 +21,10 @@ pub(super) struct RunArgs {
     /// Run the command with standard input, but without a terminal
     #[arg(long)]
     no_tty: bool,
+    /// Use the image, variables, user and files of this process type [default: the app's image and variables; web, if
+    /// every process has its own image]
+    #[arg(long, value_name = "TYPE")]
+    process: Option<String>,
     #[command(flatten)]
     terminal: TerminalArgs,
     /// The command and its arguments
@@ -33,7 +37,7 @@ pub(super) async fn run(cli: &Cli, args: RunArgs) -> Outcome<u8> {
     let input = if args.no_input { Input::None } else { terminal::detect(!cli.json && !args.no_tty) };
     let has_colour = !cli.json && std::io::stdout().is_terminal() && args.terminal.colour(&cli.global);
     let lines = if has_colour { colour::coloured } else { colour::plain };
-    let start = CommandStart { command: args.command, input, ..CommandStart::default() };
+    let start = CommandStart { command: args.command, input, process: args.process, ..CommandStart::default() };
     let end = remote::run(cli, app.call("runCommand", &[])?, start, Some(lines)).await?;
     remote::conclude(cli, &end, json!({"app": app.name(), "release": end.release}))
 }

@@ -36,7 +36,7 @@ pub(super) async fn in_volume(cli: &Cli, VolumeShellArgs { name, command }: Volu
 
 pub(super) async fn run(cli: &Cli, ShellArgs { instance, command }: ShellArgs) -> Outcome<u8> {
     let app = cli.open().await?;
-    let start = CommandStart { command, input: terminal::detect(!cli.json), instance, size: None };
+    let start = CommandStart { command, input: terminal::detect(!cli.json), instance, ..CommandStart::default() };
     let end = remote::run(cli, app.call("openShell", &[])?, start, None).await?;
     remote::conclude(cli, &end, json!({"app": app.name(), "instance": end.instance}))
 }

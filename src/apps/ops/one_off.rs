@@ -2,16 +2,18 @@
 
 pub(crate) mod attend;
 
-use bko_apps_core::api::{App, Release, annotation};
+use bko_apps_core::api::{App, Release, ReleaseSpec, annotation};
 use bko_apps_core::priority::Rank;
 use bko_apps_core::render;
+use bko_apps_core::validate::WEB;
+use bko_base::printable;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, PostParams};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant, refused, unless};
+use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, failed, instant, refused, unless, usage};
 use super::instances::state;
 
 /// The pod's one container.
@@ -61,6 +63,23 @@ fn runnable_release(app: &App) -> Outcome<Option<u32>> {
     Ok(live)
 }
 
+/// The process type whose image and variables a command gets. None stands for those of the app.
+pub(crate) fn process_type<'a>(release: &'a ReleaseSpec, wanted: Option<&str>) -> Outcome<Option<&'a str>> {
+    if wanted.is_none() && !release.has_only_process_images() {
+        return Ok(None);
+    }
+    let all = Vec::from_iter(release.processes.keys().map(String::as_str));
+    let name = wanted.unwrap_or(if all.len() == 1 { all[0] } else { WEB });
+    if let Some(found) = all.iter().copied().find(|known| *known == name) {
+        return Ok(Some(found));
+    }
+    let why = match wanted {
+        Some(name) => format!("the live release has no process type \"{}\"", printable::line(name, 64)),
+        None => "every process has its own image, so the command needs a process type".to_owned(),
+    };
+    Err(usage(why).hint(format!("pass --process with one of: {}", all.join(", "))))
+}
+
 /// Makes the pod, and returns its name. For a terminal it only waits, and the words to execute in it come back too.
 pub async fn create(
     ctx: &Context,
@@ -68,7 +87,19 @@ pub async fn create(
     command: &[String],
     input: Input,
 ) -> Outcome<(String, Vec<String>)> {
-    let mut pod = render::one_off(release, command.to_vec());
+    create_as(ctx, release, None, command, input).await
+}
+
+/// The same with the image and the variables of a process type, as [`process_type`] has chosen it.
+async fn create_as(
+    ctx: &Context,
+    release: &Release,
+    process: Option<&str>,
+    command: &[String],
+    input: Input,
+) -> Outcome<(String, Vec<String>)> {
+    let of_process = process.and_then(|name| render::one_off_as(release, name, command.to_vec()));
+    let mut pod = of_process.unwrap_or_else(|| render::one_off(release, command.to_vec()));
     // Whoever may not read the settings may still run a command.
     let config = ctx.config().await.ok();
     if let (Some(spec), Some(config)) = (&mut pod.spec, &config) {
@@ -168,5 +199,22 @@ mod tests {
         let container = container(&mut pod).unwrap();
         assert_eq!(prepare(container, Input::Terminal), typed);
         assert_eq!((container.command.as_ref().unwrap()[0].as_str(), &container.args), (SHELL, &None));
+    }
+
+    #[test]
+    fn without_an_image_of_the_app_a_command_runs_as_web_or_as_the_only_process() {
+        let chosen = |processes: Value, wanted: Option<&str>| {
+            let mut release = Release::default();
+            release.spec.processes = bko_base::json::from_value(&processes).unwrap();
+            process_type(&release.spec, wanted).map(|name| name.map(str::to_owned)).map_err(|why| why.hint.unwrap())
+        };
+        let own = json!({"image": "a"});
+        assert_eq!(chosen(json!({"db": own, "web": {}}), None), Ok(None));
+        assert_eq!(chosen(json!({"db": own, "web": {}}), Some("db")), Ok(Some("db".into())));
+        assert_eq!(chosen(json!({"db": own, "web": own}), None), Ok(Some("web".into())));
+        assert_eq!(chosen(json!({"db": own}), None), Ok(Some("db".into())));
+        for wanted in [None, Some("other")] {
+            assert!(chosen(json!({"cache": own, "db": own}), wanted).unwrap_err().ends_with("one of: cache, db"));
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use bko_apps_core::api::{App, Mount, Process, Release, ReleaseSpec};
+use bko_apps_core::api::{App, Image, Mount, Process, Release, ReleaseSpec};
 use bko_apps_core::mounts;
 use bko_apps_core::validate::{RELEASE, WEB};
 
@@ -18,20 +18,31 @@ pub(crate) fn warnings(release: &ReleaseSpec) -> Vec<String> {
             None => return None,
         };
         let lacking = lacking(release, |mount| {
-            process.volumes.iter().all(|own| own.name != mount.name) && (name != RELEASE || may_migrate(release, mount))
+            is_used_by(release, process.image.as_deref(), mount)
+                && process.volumes.iter().all(|own| own.name != mount.name)
+                && (name != RELEASE || may_migrate(release, mount))
         })?;
         Some(format!(
             "{who} runs without {lacking}, so files that it writes there are lost: {cure} in the process that \
              mounts the volume"
         ))
     });
-    one_offs.chain(unmounted(release)).chain(mounts::warnings(release)).collect()
+    one_offs
+        .chain(unmounted(release))
+        .chain(unmounted_in_own_images(release))
+        .chain(mounts::warnings(release))
+        .collect()
 }
 
 /// The same of an app's latest release, and the variables of `env` that its add-ons hide.
 pub(crate) fn of_app(app: &App, latest: Option<&Release>) -> Vec<String> {
     let Some(Release { spec, .. }) = latest else { return hidden::of_env(app, &app.spec.bindings) };
     [warnings(spec), hidden::of_env(app, &spec.bindings)].concat()
+}
+
+/// Whether a process of this own image, or else of the app's, has a mount. Another program does not miss those files.
+pub(super) fn is_used_by(release: &ReleaseSpec, image: Option<&str>, mount: &Mount) -> bool {
+    lasting(release).any(|process| process.image.as_deref() == image && process.volumes.contains(mount))
 }
 
 /// Whether the release command may be meant to work on a volume. One that `web` does without holds a worker's own
@@ -55,15 +66,40 @@ fn lasting(release: &ReleaseSpec) -> impl Iterator<Item = &Process> {
     all.map(|(_, process)| process)
 }
 
-/// Who has mounted a volume above such a folder or within it has thought of it.
-fn unmounted(release: &ReleaseSpec) -> Option<String> {
+/// The folders that an image declares as volumes, and that these mounts do not keep. Who has mounted a volume above
+/// such a folder or within it has thought of it.
+fn bare_folders(image: &Image, mounts: &[&Mount]) -> Option<String> {
     let has_volume = |folder: &Path| {
-        let mut mounts = lasting(release).flat_map(|process| &process.volumes).map(|mount| Path::new(&mount.path));
-        mounts.any(|mount| folder.starts_with(mount) || mount.starts_with(folder))
+        let mut paths = mounts.iter().map(|mount| Path::new(&mount.path));
+        paths.any(|mount| folder.starts_with(mount) || mount.starts_with(folder))
     };
-    let declared = release.app_image().config.iter().flat_map(|config| &config.volumes);
+    let declared = image.config.iter().flat_map(|config| &config.volumes);
     let bare = Vec::from_iter(declared.map(String::as_str).filter(|folder| !has_volume(Path::new(folder)))).join(", ");
-    (!bare.is_empty()).then(|| {
+    (!bare.is_empty()).then_some(bare)
+}
+
+fn unmounted_in_own_images(release: &ReleaseSpec) -> Vec<String> {
+    let warning = |(name, process): (&String, &Process)| {
+        let is_lasting = name != RELEASE && process.schedule.is_none() && !process.once;
+        if process.image.is_none() || !is_lasting {
+            return None;
+        }
+        let bare = bare_folders(release.image_of(name), &Vec::from_iter(&process.volumes))?;
+        Some(format!(
+            "the image of {name} declares VOLUME {bare}, but no volume is mounted there, so its files are lost at \
+             each restart: to keep them, add a volume to `processes.{name}.volumes` in shpyrd.yaml"
+        ))
+    };
+    release.processes.iter().filter_map(warning).collect()
+}
+
+fn unmounted(release: &ReleaseSpec) -> Option<String> {
+    if release.has_only_process_images() {
+        return None;
+    }
+    let of_app_image = lasting(release).filter(|process| process.image.is_none());
+    let mounts = Vec::from_iter(of_app_image.flat_map(|process| &process.volumes));
+    bare_folders(release.app_image(), &mounts).map(|bare| {
         format!(
             "the image declares VOLUME {bare}, but no volume is mounted there, so its files are lost at each \
                  release and restart: to keep them, create a volume, and add it to `processes.TYPE.volumes` in \
@@ -124,5 +160,13 @@ mod tests {
         let mounts = json!([{"name": "data", "path": "/data"}, {"name": "site", "path": "/srv/site"}]);
         let found = said(&declared, json!({"web": {"volumes": mounts}}));
         assert!(matches!(&found[..], [one] if one.contains("VOLUME /database, /uploads, but no")), "{found:?}");
+    }
+
+    #[test]
+    fn a_process_with_its_own_image_answers_for_its_own_volumes() {
+        let db = json!({"image": "mongo", "volumes": [{"name": "data", "path": "/data"}]});
+        let processes = json!({"db": db, "web": {"image": "wiki"}, "job": {"image": "curl", "schedule": "@daily"}});
+        let found = said(&json!({"/data": {}}), processes);
+        assert!(matches!(&found[..], [one] if one.starts_with("the image of web declares VOLUME /data")), "{found:?}");
     }
 }

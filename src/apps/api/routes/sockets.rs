@@ -78,6 +78,14 @@ fn refuse_instance(start: &CommandStart) -> Outcome {
     if start.instance.is_some() { Err(usage("instance: this parameter applies only to a shell")) } else { Ok(()) }
 }
 
+fn refuse_process(start: &CommandStart) -> Outcome {
+    if start.process.is_some() {
+        Err(usage("process: this parameter applies only to a one-off command"))
+    } else {
+        Ok(())
+    }
+}
+
 async fn run(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
     refuse_instance(&start)?;
     if start.command.is_empty() {
@@ -85,12 +93,14 @@ async fn run(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<Com
     }
     let ctx = &project(&call, &socket).await?;
     let release = one_off::live_release(ctx).await?;
+    let process = one_off::process_type(&release.spec, start.process.as_deref())?;
     let (pod, end) =
-        one_off::attend::run(ctx, &release, &start.command, (start.input, start.size), &mut socket).await?;
+        one_off::attend::run(ctx, &release, process, &start.command, (start.input, start.size), &mut socket).await?;
     Ok(CommandEnd { release: Some(release.spec.number), ..ended(end, pod) })
 }
 
 async fn shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
+    refuse_process(&start)?;
     let ctx = &project(&call, &socket).await?;
     let (instance, pod) = instances::running(ctx, start.instance.as_deref()).await?;
     ctx.may_stream("exec").await?;
@@ -109,6 +119,7 @@ async fn shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<C
 
 async fn volume_shell(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
     refuse_instance(&start)?;
+    refuse_process(&start)?;
     let (ctx, volume) = (&project(&call, &socket).await?, call.parameter("volume"));
     let (pod, end) = volumes::shell::run(ctx, volume, start.command, (start.input, start.size), &mut socket).await?;
     Ok(ended(end, pod))
@@ -135,6 +146,7 @@ async fn database(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
 
 async fn client(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
     refuse_instance(&start)?;
+    refuse_process(&start)?;
     let (ctx, server) = server(&call, &socket).await?;
     let command = exec::sized(server.client(start.command), start.size.filter(|_| start.input == Input::Terminal));
     let end = exec::exec(&ctx, (&server.pod, Some(server.container)), command, start.input, &mut socket).await?;

@@ -18,6 +18,9 @@ pub struct CommandStart {
     pub size: Option<WindowSize>,
     /// Only of a shell: an instance such as `web.2`, or a process type.
     pub instance: Option<String>,
+    /// Only of a one-off command: the process type whose image, variables, user and files it gets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
 }
 
 /// How a command has ended.

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::AttachParams;
 use serde_json::json;
 
-use super::{CONTAINER, Input, SHELL, create, delete, start_error, started};
+use super::{CONTAINER, Input, SHELL, create_as, delete, start_error, started};
 use crate::ops::addons::wake::wake;
 use crate::ops::context::{Context, Failure, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, failed, instant};
 use crate::ops::event::Event;
@@ -22,18 +22,20 @@ use crate::ops::{instances, logs, unsaved};
 pub(crate) async fn run(
     ctx: &Context,
     release: &Release,
+    process: Option<&str>,
     command: &[String],
     (input, size): (Input, Option<WindowSize>),
     socket: &mut Socket,
 ) -> Outcome<(String, End)> {
     exec::while_open(socket.closed.clone(), wake(ctx)).await?;
     let mut input = allowed(ctx, input, &socket.output).await;
-    let lacking = unsaved::lacking(&release.spec, |_| true);
+    let image = process.and_then(|name| release.spec.processes.get(name)?.image.as_deref());
+    let lacking = unsaved::lacking(&release.spec, |mount| unsaved::is_used_by(&release.spec, image, mount));
     let without = lacking
         .map(|volumes| format!(", without {volumes}; use `app shell` to access those files"))
         .unwrap_or_default();
     loop {
-        let (name, words) = create(ctx, release, command, input).await?;
+        let (name, words) = create_as(ctx, release, process, command, input).await?;
         ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}{without}", release.spec.number)));
         let (words, closed) = (exec::sized(words, size), socket.closed.clone());
         let result = exec::while_open(closed, attend(ctx, &name, input, words, socket)).await;

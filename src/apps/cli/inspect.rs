@@ -58,6 +58,29 @@ pub(super) fn cause_fields(cause: &Cause) -> String {
     fields([("Reason", Some(cause.to_string())), ("Hint", cause.hint.clone())])
 }
 
+/// An image by its name and the start of its digest.
+fn with_short_digest(name: &str, reference: &str) -> String {
+    let name = name.split('@').next().unwrap_or(name);
+    match reference.split_once("@sha256:") {
+        Some((_, digest)) => format!("{name} (sha256:{})", short(Some(digest))),
+        None => name.to_owned(),
+    }
+}
+
+/// The process types that have their own image, with that image as it is written and as it is pinned.
+fn process_images(release: &ReleaseSpec) -> impl Iterator<Item = (&str, &str, &str)> {
+    release.processes.iter().filter_map(move |(name, process)| {
+        Some((name.as_str(), process.image.as_deref()?, release.image_of(name).reference.as_str()))
+    })
+}
+
+/// The same as the text of a field, one on each line.
+pub(super) fn process_image_names(release: &ReleaseSpec) -> Option<String> {
+    let line = |(name, written, pinned): (&str, &str, &str)| format!("{name}: {}", with_short_digest(written, pinned));
+    let lines = Vec::from_iter(process_images(release).map(line));
+    (!lines.is_empty()).then(|| lines.join(&format!("\n{:11}", "")))
+}
+
 /// A release's image in a few characters. The repository of a build is the platform's business.
 pub(super) fn image_name(release: &ReleaseSpec) -> String {
     let reference = &release.app_image().reference;
@@ -103,7 +126,7 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         }
         (name, json)
     });
-    let json = json!({
+    let mut json = json!({
         "app": app.name(), "namespace": app.namespace(), "phase": phase, "reason": reason, "message": message,
         "release": status.live_release, "latestRelease": status.latest_release, "latestBuild": status.latest_build,
         "build": live.and_then(|live| live.spec.build), "revision": revision, "image": image, "digest": digest,
@@ -111,6 +134,9 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         "domains": status.domains.iter().map(describe).collect::<Value>(),
         "sites": status.sites, "ports": status.ports,
     });
+    for (name, written, pinned) in live.into_iter().flat_map(|live| process_images(&live.spec)) {
+        json["images"][name] = json!({"image": written, "pinned": pinned});
+    }
     let troubles = status.domains.iter().filter_map(|one| Some(format!("{}: {}", one.host, domains::trouble(one)?)));
     let troubles = Vec::from_iter(troubles).join(&format!("\n{:11}", ""));
     let schedules = super::schedules::lines(status).join(&format!("\n{:11}", ""));
@@ -122,7 +148,8 @@ pub(super) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Release", Some(version(status.live_release))),
         ("Revision", revision),
         ("Branch", status.connection.as_ref().filter(|it| it.message.is_some()).and_then(newest_commit)),
-        ("Image", live.map(|live| image_name(&live.spec))),
+        ("Image", live.filter(|live| !live.spec.has_only_process_images()).map(|live| image_name(&live.spec))),
+        ("Images", live.and_then(|live| process_image_names(&live.spec))),
         ("Processes", has_instances.then(|| format!("{} ready", ready_counts(&status.processes)))),
         ("Schedules", (!schedules.is_empty()).then_some(schedules)),
         ("Hosts", (!troubles.is_empty()).then_some(troubles)),
@@ -291,12 +318,17 @@ pub(super) async fn builds(cli: &Cli, number: Option<u32>) -> Outcome {
 pub(super) async fn ps(cli: &Cli) -> Outcome {
     let all = cli.open().await?.instances().await?;
     all.asleep.iter().for_each(|notice| cli.say(&format!("Note: {notice}")));
+    let has_own_images = all.instances.iter().any(|one| one.image.is_some());
     let (mut json, mut rows) = (Vec::new(), Vec::new());
     for one in all.instances {
-        json.push(json!({
+        let mut described = json!({
             "instance": one.instance, "process": one.process, "release": one.release, "state": one.state,
             "ready": one.ready, "restarts": one.restarts, "pod": one.pod, "lastExit": one.last_exit,
-        }));
+        });
+        if let Some(image) = &one.image {
+            described["image"] = json!(image);
+        }
+        json.push(described);
         // Programs get it, but for people a release command that has ended is no instance.
         if one.process == validate::RELEASE && one.has_ended {
             continue;
@@ -304,9 +336,13 @@ pub(super) async fn ps(cli: &Cli) -> Outcome {
         let (ready, age) = (if one.ready { "yes" } else { "no" }, age(one.created_at.as_ref()));
         let (release, restarts) = (version(one.release), one.restarts.to_string());
         let last_exit = cell(one.last_exit.map(|exit| exits::brief(&exit, Clock::default().now())));
-        rows.push([one.instance, release, one.state, ready.into(), restarts, age, one.pod, last_exit]);
+        // An instance with its own image belongs to no one release.
+        let runs =
+            one.image.map_or(release, |image| with_short_digest(image.rsplit('/').next().unwrap_or(&image), &image));
+        rows.push([one.instance, runs, one.state, ready.into(), restarts, age, one.pod, last_exit]);
     }
-    let head = ["INSTANCE", "RELEASE", "STATE", "READY", "RESTARTS", "AGE", "POD", "LAST EXIT"];
+    let runs = if has_own_images { "RELEASE OR IMAGE" } else { "RELEASE" };
+    let head = ["INSTANCE", runs, "STATE", "READY", "RESTARTS", "AGE", "POD", "LAST EXIT"];
     cli.show(&json.into(), &table::plain(head, rows))
 }
 
@@ -329,5 +365,15 @@ mod tests {
         let (web, worker) = (json!({"name": "web", "autoscale": {"min": 2, "max": 8}}), json!({"name": "worker"}));
         assert_eq!(autoscaled(&json!({"processes": [web, worker]})).as_deref(), Some("web 2 to 8 instances"));
         assert_eq!(autoscaled(&json!({"processes": [worker]})), None);
+    }
+
+    #[test]
+    fn each_own_image_is_shown_as_it_is_written_with_its_digest() {
+        let mut release = ReleaseSpec::default();
+        assert_eq!(process_image_names(&release), None);
+        let pinned = json!({"image": {"reference": format!("example.org/mongo@sha256:{}", "ab".repeat(32))}});
+        release.processes = bko_base::json::from_value(&json!({"db": {"image": "mongo:8"}, "web": {}})).unwrap();
+        release.resolved = bko_base::json::from_value(&json!({"db": {"pinned": pinned}})).unwrap();
+        assert_eq!(process_image_names(&release).unwrap(), "db: mongo:8 (sha256:abababababab)");
     }
 }

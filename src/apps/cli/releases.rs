@@ -8,7 +8,7 @@ use bko_base::table;
 use kube::ResourceExt as _;
 use serde_json::Value;
 
-use super::inspect::{cause_fields, fields, flat, image_name, rehearsal_json, short, version};
+use super::inspect::{cause_fields, fields, flat, image_name, process_image_names, rehearsal_json, short, version};
 use super::session::{Cli, age, cell, list};
 use crate::api::Backend;
 use crate::ops::inspect::Types;
@@ -111,7 +111,8 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Revision", spec.revision.clone()),
         ("Commit", release.commit().map(|commit| commit.subject)),
         ("Author", release.commit().map(|commit| commit.author)),
-        ("Image", Some(image_name(spec))),
+        ("Image", (!spec.has_only_process_images()).then(|| image_name(spec))),
+        ("Images", process_image_names(spec)),
         ("Trimmed", release.is_trimmed().then(|| "its image was deleted to free disk space".to_owned())),
         ("Processes", list(&Vec::from_iter(spec.processes.keys().cloned()))),
         ("Add-ons", list(&Vec::from_iter(spec.bindings.iter().map(Binding::to_string)))),

@@ -28,8 +28,11 @@ pub struct Instance {
     pub instance: String,
     /// Its process type.
     pub process: String,
-    /// The release that it runs.
+    /// The release that it runs. An instance with its own image outlasts releases, and has none.
     pub release: Option<u32>,
+    /// The image of an instance without a release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// Such as `Running`, `CrashLoopBackOff` or `Terminating`.
     pub state: String,
     /// Whether its container is ready.
@@ -58,10 +61,13 @@ pub(super) async fn all(ctx: &Context) -> Outcome<Vec<Instance>> {
         let first = status.container_statuses.into_iter().flatten().next().unwrap_or_default();
         let leaving = pod.metadata.deletion_timestamp.as_ref().map(|_| "Terminating".to_owned());
         let state = leaving.or(first.state.and_then(|state| state.waiting?.reason)).or(status.phase);
+        let release = pod.labels().get(label::RELEASE).and_then(|number| number.parse::<u32>().ok());
+        let image = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image.clone());
         Instance {
             instance,
             process: process(&pod).into(),
-            release: pod.labels().get(label::RELEASE).and_then(|number| number.parse().ok()),
+            release,
+            image: image.filter(|_| release.is_none()),
             state: state.unwrap_or_else(|| "-".into()),
             ready: first.ready,
             restarts: first.restart_count,

@@ -131,7 +131,7 @@
           arch: form.arch
           timeout: form.timeout
           root: form.root == 'always' if form.root else none
-    then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not app.image else url('/apps', path.project, 'settings')
+    then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not (app.image or app.isImageless) else url('/apps', path.project, 'settings')
 
 - path: /apps/{project}/settings/rollout
   template: settings-rollout.html
@@ -176,7 +176,7 @@
     requires:
       give a name and a value: form.name and form.value is defined
     call: {operation: changeEnv, body: {set: "{form.name|trim: form.value}", forBuild: query.of == 'build'}}
-    then: &variable url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not (query.of == 'build' and app.image) else url('/apps', path.project, 'settings')
+    then: &variable url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not (query.of == 'build' and (app.image or app.isImageless)) else url('/apps', path.project, 'settings')
 
 - path: /apps/{project}/env/unset
   template: env-unset.html

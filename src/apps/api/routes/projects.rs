@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::Method;
 use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
-use bko_apps_core::api::{App, Build, ProcessStatus, Release};
+use bko_apps_core::api::{App, Build, ProcessStatus, Release, ReleaseSpec};
 use bko_apps_core::{project, sites};
 
 use super::{Events, number, read, waits};
@@ -121,7 +121,7 @@ async fn info(call: Call) -> Outcome<Versioned<Info>> {
     let ctx = open(&call, drop).await?;
     let app = ctx.app().await?;
     let (version, info) = (version::of(&app), inspect::describe(&ctx, app).await?);
-    Ok(Versioned { value: Info { live: info.live.map(shown_release), ..info }, version })
+    Ok(Versioned { value: Info { live: info.live.map(release_filter(&call)), ..info }, version })
 }
 
 async fn destroy(call: Call) -> Outcome<Reported<Destruction>> {
@@ -153,13 +153,13 @@ async fn build(call: Call) -> Outcome<Build> {
 }
 
 async fn releases(call: Call) -> Outcome<Vec<Release>> {
-    Ok(inspect::releases(&open(&call, drop).await?).await?.into_iter().map(shown_release).collect())
+    Ok(inspect::releases(&open(&call, drop).await?).await?.into_iter().map(release_filter(&call)).collect())
 }
 
 async fn release(call: Call) -> Outcome<ReleaseDetail> {
     let number = number(&call, "release")?;
     let (release, types) = inspect::release(&open(&call, drop).await?, number).await?;
-    Ok(ReleaseDetail { release: shown_release(release), types })
+    Ok(ReleaseDetail { release: release_filter(&call)(release), types })
 }
 
 async fn sizes(call: Call) -> Outcome<Vec<Size>> {
@@ -187,9 +187,28 @@ fn shown_build(mut build: Build) -> Build {
     build
 }
 
-pub(super) fn shown_release(mut release: Release) -> Release {
-    release.metadata.managed_fields = None;
-    release
+/// Turns a release into what this caller may see of it.
+pub(super) fn release_filter(call: &Call) -> impl Fn(Release) -> Release + Send + use<> {
+    let sees_values = may_see_values(call);
+    move |mut release: Release| {
+        release.metadata.managed_fields = None;
+        if !sees_values {
+            hide_values(&mut release.spec);
+        }
+        release
+    }
+}
+
+pub(super) fn may_see_values(call: &Call) -> bool {
+    call.caller.may(Right::Change, Some(call.parameter("project")))
+}
+
+/// For a viewer, since people put tokens even into variables and files that are not secret.
+pub(super) fn hide_values(release: &mut ReleaseSpec) {
+    for process in release.processes.values_mut() {
+        process.env.values_mut().for_each(String::clear);
+        process.files.iter_mut().for_each(|file| file.content.clear());
+    }
 }
 
 #[cfg(test)]
@@ -221,5 +240,14 @@ mod tests {
         build.status = bko_base::json::from_value(&json!({"order": url})).unwrap();
         let shown = json!(shown_build(build)).to_string();
         assert!(shown.contains("https://a.test/shop.tgz") && !shown.contains("canary"), "{shown}");
+    }
+
+    #[test]
+    fn a_viewer_gets_the_names_of_variables_and_files_without_their_text() {
+        let db = |text: &str| json!({"db": {"env": {"A": text}, "files": [{"path": "/a", "content": text}]}});
+        let mut release = Release::default();
+        release.spec.processes = bko_base::json::from_value(&db("canary")).unwrap();
+        hide_values(&mut release.spec);
+        assert_eq!(json!(release.spec.processes), db(""));
     }
 }

@@ -4,6 +4,7 @@ use axum::http::Method;
 use bko_api::{Call, Endpoint};
 use bko_apps_core::api::Rehearsal;
 
+use super::projects::{hide_values, may_see_values};
 use super::{change, number, read};
 use crate::api::console::{open, snapshot};
 use crate::api::view::RehearsalView;
@@ -26,13 +27,20 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 }
 
 async fn list(call: Call) -> Outcome<Vec<Rehearsal>> {
-    rehearsals::list(&open(&call, drop).await?).await
+    Ok(rehearsals::list(&open(&call, drop).await?).await?.into_iter().map(|one| for_caller(&call, one)).collect())
 }
 
 async fn get(call: Call) -> Outcome<Rehearsal> {
     let (number, ctx) = (number(&call, "rehearsal")?, open(&call, drop).await?);
     ctx.app().await?;
-    rehearsals::get(&ctx, number).await
+    Ok(for_caller(&call, rehearsals::get(&ctx, number).await?))
+}
+
+fn for_caller(call: &Call, mut rehearsal: Rehearsal) -> Rehearsal {
+    if !may_see_values(call) {
+        hide_values(&mut rehearsal.spec.candidate);
+    }
+    rehearsal
 }
 
 async fn report(call: Call) -> Outcome<RehearsalView> {

@@ -10,7 +10,7 @@ use bko_base::dns;
 use futures::{FutureExt as _, TryFutureExt as _};
 use schemars::SchemaGenerator;
 
-use super::projects::shown_release;
+use super::projects::release_filter;
 use super::{number, read};
 use crate::api::console::{Console, open, signed_in};
 use crate::api::feed::{Feed, KEEP_ALIVE};
@@ -68,6 +68,7 @@ fn patience(follows: bool) -> Duration {
 async fn request(call: Call) -> Outcome<Response> {
     let feed = Feed::of(&call, true);
     let (mut request, sink) = (Request::resume(&feeding(&call, &feed).await?, call.parameter("handle"))?, feed.clone());
+    let shown_release = release_filter(&call);
     let work = async move {
         let mut report = request.follow_advising(|advice| sink.push(Item::Advice(advice))).await?;
         report.info.live = report.info.live.map(shown_release);

@@ -38,8 +38,11 @@ pub(in crate::api) struct Overview {
     maintenance: bool,
     /// The project whose pull request it shows, if it is a preview.
     preview_of: Option<String>,
-    /// Whether it asks for an image, a repository or an archive.
+    /// Whether it asks for an image, a repository, an archive, or the images of its processes.
     is_deployed: bool,
+    /// Whether it has no image or source, because every process type has its own image.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_imageless: bool,
     /// The image that it asks for.
     image: Option<String>,
     /// The repository that it follows, without any credentials in its address.
@@ -83,6 +86,12 @@ pub(in crate::api) struct Overview {
 struct ProcessSummary {
     name: String,
     command: String,
+    /// Its own image, as it is written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    image: Option<String>,
+    /// Whether it runs to its end once, instead of always.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    once: bool,
     size: Option<String>,
     /// Whether it names no size, and so reserves only a part of `size`.
     has_default_size: bool,
@@ -132,7 +141,8 @@ impl From<&Snapshot> for Overview {
             domains: spec.domains.clone(),
             maintenance: spec.maintenance,
             preview_of: preview::parent(&now.app.metadata).map(str::to_owned),
-            is_deployed: spec.image.is_some() || spec.source.is_some(),
+            is_deployed: spec.image.is_some() || spec.source.is_some() || spec.is_imageless(),
+            is_imageless: spec.is_imageless(),
             image: spec.image.clone(),
             git: spec.source.as_ref().and_then(|source| source.git.clone()).map(without_credentials),
             sub_path: spec.source.as_ref().and_then(|source| source.sub_path.clone()),
@@ -180,6 +190,8 @@ fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
         ProcessSummary {
             name: name.clone(),
             command: command(process),
+            image: process.image.clone(),
+            once: process.once,
             size: process.size.clone(),
             has_default_size: has_default_size(now, release, name),
             desired: counts.desired,
@@ -188,7 +200,7 @@ fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
             reason: counts.reason,
             schedule: process.schedule.clone(),
             runs: counts.schedule,
-            can_scale: autoscale.is_none() && process.schedule.is_none(),
+            can_scale: autoscale.is_none() && process.schedule.is_none() && !process.once,
             autoscale,
         }
     };
@@ -261,5 +273,17 @@ mod tests {
         assert_eq!(shown("https://me:canary@git.test/shop"), "https://…@git.test/shop");
         assert_eq!(shown("https://git.test/shop?token=canary"), "https://git.test/shop");
         assert_eq!(shown("https://git.test/shop.git"), "https://git.test/shop.git");
+    }
+
+    #[test]
+    fn an_app_of_only_process_images_is_deployed_and_shows_them() {
+        let processes = json!({"db": {"image": "mongo:8"}, "seed": {"image": "mongo:8", "once": true}});
+        let app = Overview::from(&snapshot(json!({
+            "spec": {"processes": processes}, "status": {"liveRelease": 1},
+            "releases": [{"spec": {"number": 1, "processes": processes}}],
+        })));
+        assert!(app.is_deployed && app.is_imageless);
+        let found = Vec::from_iter(app.processes.iter().map(|one| (one.image.as_deref(), one.can_scale)));
+        assert_eq!(found, [(Some("mongo:8"), true), (Some("mongo:8"), false)]);
     }
 }

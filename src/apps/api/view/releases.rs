@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, RestorePoint};
+use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, ReleaseSpec, RestorePoint};
 use bko_apps_core::command::without_supervisor;
 use bko_apps_core::validate::RELEASE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -27,6 +27,12 @@ pub(super) struct ReleaseSummary {
     note: Option<String>,
     actor: Option<String>,
     image: String,
+    /// Whether `image` only repeats that of a process, because every process type has its own.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_imageless: bool,
+    /// The pinned images of the process types that have their own.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    images: BTreeMap<String, String>,
     revision: Option<String>,
     /// The first line of the message of that revision's commit.
     commit_subject: Option<String>,
@@ -65,6 +71,8 @@ impl ReleaseSummary {
             note: spec.note.clone(),
             actor: spec.actor.clone(),
             image: spec.app_image().reference.clone(),
+            is_imageless: spec.has_only_process_images(),
+            images: own_images(spec),
             revision: spec.revision.clone(),
             commit_subject: release.commit().map(|commit| commit.subject),
             commit_author: release.commit().map(|commit| commit.author),
@@ -139,14 +147,19 @@ impl ReleaseChanges {
 
 fn settings(from: Option<&Release>, to: &Release) -> Vec<Setting> {
     let (old, new) = (from.map(|from| from.spec.clone()).unwrap_or_default(), &to.spec);
-    let image = |release: &Release| release.spec.app_image().reference.clone();
+    let image = |release: &Release| {
+        (!release.spec.has_only_process_images()).then(|| release.spec.app_image().reference.clone())
+    };
+    let (old_images, new_images) = (own_images(&old), own_images(new));
     let mut all = vec![
-        Setting { name: "image".into(), from: from.map(image), to: Some(image(to)) },
+        Setting { name: "image".into(), from: from.and_then(image), to: image(to) },
         Setting { name: "revision".into(), from: old.revision, to: new.revision.clone() },
     ];
     for name in BTreeSet::from_iter(old.processes.keys().chain(new.processes.keys())) {
         match (old.processes.get(name), new.processes.get(name)) {
             (Some(was), Some(is)) => {
+                let (from, to) = (old_images.get(name).cloned(), new_images.get(name).cloned());
+                all.push(Setting { name: format!("{name}.pinnedImage"), from, to });
                 let (was, is) = (fields(was), fields(is));
                 all.extend(BTreeSet::from_iter(was.keys().chain(is.keys())).into_iter().map(|field| Setting {
                     name: format!("{name}.{field}"),
@@ -160,7 +173,21 @@ fn settings(from: Option<&Release>, to: &Release) -> Vec<Setting> {
         }
     }
     all.retain(|setting| setting.from != setting.to);
+    all.iter_mut().for_each(hide_values);
     all
+}
+
+/// Viewers see these changes, and people put tokens even into variables and files that are not secret.
+fn hide_values(setting: &mut Setting) {
+    if matches!(setting.name.split('.').nth(1), Some("env" | "files")) {
+        setting.from = setting.from.take().map(|_| "(hidden)".to_owned());
+        setting.to = setting.to.take().map(|_| "(a new value)".to_owned());
+    }
+}
+
+fn own_images(release: &ReleaseSpec) -> BTreeMap<String, String> {
+    let names = release.processes.iter().filter(|(_, process)| process.image.is_some());
+    names.map(|(name, _)| (name.clone(), release.image_of(name).reference.clone())).collect()
 }
 
 /// What a process type runs.
@@ -267,5 +294,19 @@ mod tests {
         let now = snapshot(json!({"releases": releases}));
         let changes = ReleaseChanges::new(now.live_before(2), &now.releases[0], None, &now);
         assert_eq!((changes.to.changed, changes.settings.len()), (Some(Vec::new()), 0));
+    }
+
+    #[test]
+    fn the_changes_of_a_stack_name_variables_and_files_without_their_text() {
+        let releases = [2, 1].map(|number| {
+            let text = format!("canary {number}");
+            let db = json!({"image": "mongo", "env": {"A": text}, "files": [{"path": "/a", "content": text}]});
+            release(number, true, &format!("mongo@{number}"), json!({"db": db}))
+        });
+        let now = snapshot(json!({"releases": releases}));
+        let changes = ReleaseChanges::new(now.live_before(2), &now.releases[0], None, &now);
+        let names = Vec::from_iter(changes.settings.iter().map(|setting| setting.name.as_str()));
+        assert_eq!(names, ["db.pinnedImage", "db.env.A", "db.files"]);
+        assert!(!json!(changes).to_string().contains("canary"));
     }
 }

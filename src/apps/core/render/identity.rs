@@ -3,7 +3,7 @@
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{PodSpec, Sysctl};
 
-use crate::api::{Process, ReleaseSpec, RunAs};
+use crate::api::{Image, Process, ReleaseSpec, RunAs};
 
 /// What a stock server does as root: it prepares folders, becomes another user, and signals that user's processes.
 const CAPABILITIES: [&str; 7] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
@@ -76,10 +76,20 @@ pub fn as_volume_owner(pod: &mut PodSpec, release: &ReleaseSpec, fills: bool) {
     }
 }
 
-/// The group that gets a volume. Root needs none.
-pub(super) fn volume_group(release: &ReleaseSpec) -> Option<i64> {
-    match &release.run_as {
+/// The group that gets a volume of the app's own image.
+fn volume_group(release: &ReleaseSpec) -> Option<i64> {
+    group_for(release.run_as.as_ref(), release.app_image())
+}
+
+/// The group that gets a volume of one process type.
+pub(super) fn volume_group_of(release: &ReleaseSpec, process: &str) -> Option<i64> {
+    group_for(release.run_as_of(process), release.image_of(process))
+}
+
+/// Root needs none.
+fn group_for(user: Option<&RunAs>, image: &Image) -> Option<i64> {
+    match user {
         Some(user) => [user.gid.unwrap_or(0), user.uid].into_iter().find(|id| *id != 0).map(i64::from),
-        None => release.app_image().user.split(':').next()?.parse().ok(),
+        None => image.user.split(':').next()?.parse().ok(),
     }
 }

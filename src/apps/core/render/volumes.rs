@@ -109,12 +109,7 @@ fn fs_group(release: &ReleaseSpec, name: &str) -> Option<i64> {
     if preparing_root(release, name).is_some() {
         return None;
     }
-    let own_group = |name: &str| -> Option<i64> {
-        match release.run_as_of(name) {
-            Some(user) => [user.gid.unwrap_or(0), user.uid].into_iter().find(|id| *id != 0).map(i64::from),
-            None => release.image_of(name).user.split(':').next()?.parse().ok(),
-        }
-    };
+    let own_group = |name: &str| super::identity::volume_group_of(release, name);
     sharers(&release.processes, name, |_| true).into_iter().filter_map(own_group).min()
 }
 

@@ -1,32 +1,44 @@
-//! Saves the images that apps run from the bundled registry, and puts them back in a restore.
+//! Saves the images that apps run from the bundled registry, and all images of stacks, and puts them back in a restore.
 //!
 //! In: a project's releases and builds, or an archive. Out: a list of images in the archive with their blobs beside it,
 //! or the steps of a restore. IO: the registry and the archive.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use bko_apps_controller::Registries;
 use bko_apps_core::config::REGISTRY;
+use bko_apps_core::image_copy::{self, Original};
+use bko_apps_core::project;
 use bko_apps_registry::ImagePart;
 use bko_backup::Digest;
 use bko_backup_cluster::phrase::of_project;
 use bko_backup_cluster::{Blobs, Contents, Contribution, Installation, Reader, Restore, Stage, Step};
+use bko_base::error::one_line;
+use bko_base::printable;
+use bko_forge::Guard;
 use futures::future::LocalBoxFuture;
 use kube::Client;
 use serde::{Deserialize, Serialize};
 
-use super::entry;
+use super::image_copies::{self, Copies};
 use super::project_state::ProjectState;
 use super::sources::{self, into_error};
+use super::{entry, settings};
+use crate::ops::instant;
 use crate::ops::store::images::Images;
 
 /// The prefix of the archive entry that lists a project's images. The project's name follows.
 pub(super) const IMAGES: &str = "images/";
 const FORMAT: u32 = 1;
 const LONGEST_LIST: u64 = 16 << 20;
+/// How long one backup copies the images of one project. The next backup continues with those that are left.
+const COPY_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 const OFF: &str = "the images of apps: each live release is rebuilt from its source";
 const FOREIGN: &str = "the images of other registries, which are pulled again by their digests";
+const UNCOPIED: &str = "the newest images of stacks, which the next full backup copies from their registries";
 
 /// The archive's entry with the images of one project.
 #[derive(Serialize, Deserialize)]
@@ -88,11 +100,74 @@ fn has_registry(installation: &Installation) -> bool {
     installation.text("apps.registry.external").is_empty()
 }
 
-/// Adds the images of a project, and names those that the archive lacks.
+/// The images of other registries that the live or the latest release needs as a stack, with their descriptions.
+fn originals(project: &ProjectState) -> Vec<(String, Original<'_>)> {
+    let Some(status) = project.app.as_ref().and_then(|app| app.status.as_ref()) else { return Vec::new() };
+    let mut all: Vec<(String, Original<'_>)> = Vec::new();
+    for release in [status.live_release, status.latest_release].into_iter().filter_map(|it| project.release(it)) {
+        for original in image_copy::originals(release) {
+            let reference = &original.image.reference;
+            if all.iter().all(|(_, known)| known.image.reference != *reference) {
+                let repository = printable::line(reference.split('@').next().unwrap_or_default(), 200);
+                let what = of_project(&format!("the image {repository} of v{}", release.number), &project.name);
+                all.push((what, original));
+            }
+        }
+    }
+    all
+}
+
+/// The copies of a stack's images. With `may_copy`, those that are missing are made.
+async fn copies(
+    installation: &Installation,
+    registry: &Images,
+    project: &ProjectState,
+    may_copy: bool,
+    all: &mut Contribution<'_>,
+) -> Result<Vec<Image>> {
+    let (originals, mut images) = (originals(project), Vec::new());
+    let Some(app) = project.app.as_ref().filter(|_| has_registry(installation) && !originals.is_empty()) else {
+        return Ok(images);
+    };
+    let (config, repository) = (settings::config(installation)?, project::repository_path(&project::id(app)));
+    let guard = Guard::new(&config.credential_networks, &config.closed_networks)?;
+    let (registries, start) = (Registries::new(config, guard)?, instant());
+    let copies = Copies { registry, repository, architectures: image_copies::architectures(installation).await? };
+    for (what, Original { image, pull_secret }) in originals {
+        let Some((_, sha256)) = image.reference.split_once("@sha256:") else { continue };
+        let parts = match copies.parts(sha256).await? {
+            Some(parts) => Ok(parts),
+            None if may_copy => {
+                let logins = Vec::from_iter(pull_secret.and_then(|name| project.logins.get(name)).cloned());
+                let copy = Box::pin(copies.copy(&registries, &image.reference, &logins));
+                let copied = tokio::time::timeout(COPY_TIMEOUT.saturating_sub(start.elapsed()), copy).await;
+                copied.unwrap_or_else(|_| Err(anyhow!("the project's images took more than 15 minutes")))
+            }
+            None => {
+                note_once(all, UNCOPIED);
+                continue;
+            }
+        };
+        match parts {
+            Ok(parts) => {
+                images.push(Image { what, repository: copies.repository.clone(), sha256: sha256.into(), parts })
+            }
+            Err(error) => {
+                let why = printable::line(&one_line(&error), 300);
+                all.missed.push(format!("{what}, which cannot be copied from its registry: {why}"));
+            }
+        }
+    }
+    Ok(images)
+}
+
+/// Adds the images of a project, and names those that the archive lacks. With `may_copy`, it downloads the images of a
+/// stack that have no copy yet. A save does not, since a slow registry would delay the changes of all projects.
 pub(super) async fn save(
     installation: &Installation,
     key: &[u8],
     project: &ProjectState,
+    may_copy: bool,
     all: &mut Contribution<'_>,
 ) -> Result<()> {
     let is_on = installation.values.get("backup.images").is_some_and(|value| *value == true);
@@ -100,14 +175,23 @@ pub(super) async fn save(
         note_once(all, OFF);
         return Ok(());
     }
-    let (registry, mut images) = (Images::new(&installation.client, key), Vec::new());
+    let (registry, originals) = (Images::new(&installation.client, key), originals(project));
+    let mut images = Box::pin(copies(installation, &registry, project, may_copy, all)).await?;
     for (name, reference) in needed(project) {
         let what = of_project(&name, &project.name);
         let Some((repository, sha256)) = bundled(reference).filter(|_| has_registry(installation)) else {
-            note_once(all, FOREIGN);
+            if !has_registry(installation) || originals.iter().all(|(_, it)| it.image.reference != reference) {
+                note_once(all, FOREIGN);
+            }
             continue;
         };
-        match registry.parts(repository, sha256).await.map_err(into_error)? {
+        let mut parts = registry.parts(repository, sha256).await.map_err(into_error)?;
+        if parts.is_none() && project.releases.iter().any(image_copy::has_process_images) {
+            // A restored stack may run a copy, which has only the platforms of the nodes.
+            let architectures = image_copies::architectures(installation).await?;
+            parts = Copies { registry: &registry, repository: repository.into(), architectures }.parts(sha256).await?;
+        }
+        match parts {
             Some(parts) => images.push(Image { what, repository: repository.into(), sha256: sha256.into(), parts }),
             None => all.missed.push(format!("{what}, which is incomplete in the registry")),
         }
@@ -199,6 +283,26 @@ mod tests {
         );
         assert_eq!(of(json!({"image": {"basis": "", "image": image("d")}})), ["the image of the next release: d"]);
         assert!(of(json!({})).is_empty());
+    }
+
+    #[test]
+    fn the_images_of_a_stack_are_copied_for_its_live_and_its_latest_release() {
+        let release = |number, db: &str| {
+            let (web, db) = (json!({"reference": "hub.example/web@sha256:1"}), json!({"reference": db}));
+            let resolved = from_value(json!({"db": {"pinned": {"image": db}}})).unwrap();
+            ReleaseSpec { number, image: from_value(web).unwrap(), resolved, ..Default::default() }
+        };
+        let status = json!({"liveRelease": 2, "latestRelease": 3});
+        let project = ProjectState {
+            name: "shop".into(),
+            app: from_value(json!({"metadata": {}, "spec": {}, "status": status})).unwrap(),
+            releases: [1, 2, 3].map(|number| release(number, &format!("hub.example/db@sha256:{number}"))).into(),
+            ..ProjectState::default()
+        };
+        let all = originals(&project);
+        let references = Vec::from_iter(all.iter().map(|(_, original)| original.image.reference.as_str()));
+        assert_eq!(references, ["hub.example/db@sha256:2", "hub.example/web@sha256:1", "hub.example/db@sha256:3"]);
+        assert_eq!(all[0].0, "the image hub.example/db of v2 of the project shop");
     }
 
     #[test]

@@ -2,9 +2,12 @@
 //!
 //! In: the project's live objects as JSON. Out: a [`ProjectState`]. IO: none.
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use bko_apps_core::api::{App, Build, Release, ReleaseSpec};
 use bko_base::object::Live;
+use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 
 use super::data_object::DataObject;
@@ -22,6 +25,8 @@ pub(super) struct ProjectState {
     pub(super) data: Vec<DataObject>,
     /// The seed of the key of the project's backups. Absent until its first backup.
     pub(super) seed: Option<Vec<u8>>,
+    /// The Docker configurations of the project's pull secrets, by the Secret's name.
+    pub(super) logins: BTreeMap<String, Vec<u8>>,
 }
 
 impl ProjectState {
@@ -35,6 +40,8 @@ impl ProjectState {
                 project.releases.push(decode::<Release>(object)?.spec);
             } else if is::<Build>(object) {
                 project.builds.push(decode(object)?);
+            } else if is::<Secret>(object) {
+                project.logins.extend(login(object));
             } else {
                 project.data.extend(DataObject::decode(object)?);
             }
@@ -51,4 +58,10 @@ impl ProjectState {
     pub(super) fn build(&self, number: Option<u32>) -> Option<&Build> {
         self.builds.iter().find(|build| Some(build.spec.number) == number)
     }
+}
+
+/// The name and the Docker configuration of a pull secret. A decoder's error could quote it, and is dropped.
+fn login(object: &Value) -> Option<(String, Vec<u8>)> {
+    let secret: Secret = decode(object).ok()?;
+    Some((secret.metadata.name?, secret.data?.remove(".dockerconfigjson")?.0))
 }

@@ -3,8 +3,7 @@
 //!
 //! In: an opened archive and the installation. Out: steps, each with its line in the plan. IO: planning only reads.
 
-use anyhow::{Context as _, Result, anyhow};
-use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config};
+use anyhow::Result;
 use bko_apps_core::data_kind::BackupMethod;
 use bko_backup_cluster::{Installation, Restore, Stage, Step};
 use k8s_openapi::api::core::v1::Namespace;
@@ -15,7 +14,7 @@ use super::images::{self, IMAGES};
 use super::objects::is;
 use super::shared_sources::{self, SHARED};
 use super::sources::{self, SOURCES, into_error};
-use super::{adapt, unknown};
+use super::{adapt, settings, unknown};
 use crate::ops::{Context, lifecycle};
 
 /// Plans the projects' steps of `cluster restore`. Fails before any write if the archive has a malformed object, or
@@ -63,10 +62,7 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
 
 /// Creates a project's rights, quota and network policy from the rendered settings, whose ConfigMap may not exist yet.
 async fn furnish(installation: &Installation, project: &str) -> Result<()> {
-    let mut maps =
-        installation.rendered.objects.iter().filter(|it| it.id.kind == "ConfigMap" && it.id.name == CONFIG_MAP);
-    let text = maps.find_map(|map| map.body["data"][CONFIG_KEY].as_str()).context("the installation has no apps")?;
-    let config: Config = text.parse().map_err(|fault| anyhow!("{fault}"))?;
+    let config = settings::config(installation)?;
     let context = Context::new(installation.client.clone(), project, drop).map_err(into_error)?;
     lifecycle::furnish(&context, &config).await.map_err(into_error)
 }

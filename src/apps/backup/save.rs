@@ -57,7 +57,7 @@ pub(super) async fn contribution(installation: &Installation, scope: Scope) -> R
             let (objects, mut part) = (objects?, Contribution::default());
             let state = ProjectState::decode(&name, &objects)?;
             sources::save(&installation.client, &key, &state, scope, &mut part).await?;
-            images::save(installation, &key, &state, &mut part).await?;
+            images::save(installation, &key, &state, scope == Scope::Everything, &mut part).await?;
             anyhow::Ok((objects, state, part))
         };
         let (mut objects, state, part) = match planned.await {

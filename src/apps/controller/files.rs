@@ -49,7 +49,7 @@ impl Loaded {
 
 /// Whether the installation's own values name the registry of this image. Such a registry may be private, and so may
 /// its token service and its storage.
-fn is_of_operator(config: &Config, reference: &str) -> bool {
+pub(crate) fn is_of_operator(config: &Config, reference: &str) -> bool {
     let host = |image: &str| Some(image.parse::<Reference>().ok()?.repository.host().to_owned());
     let prefixes =
         [REGISTRY, &config.external_registry].into_iter().chain(config.http_registries.iter().map(String::as_str));

@@ -12,6 +12,7 @@
 //! | `environment`, `files` | all that is not the API server, and the real one |
 //! | `images`, `git`, `traefik` | the answers of registries, Git servers and the edge's pods |
 //! | `guarded` | keeps the reads of Git servers and registries away from private addresses |
+//! | `registries` | the same guard for backups and `app update`, which read registries too |
 //! | `forge`, `notices` | the answers of a connected forge; the statuses that its commits get, in the background |
 //! | `previews`, `pull_requests` | the loop that keeps a project for each pull request; what it asks of a forge |
 //! | `disks` | the loop that reports the nodes' disks, and stops an app that fills one |
@@ -43,6 +44,7 @@ mod projects;
 mod public_ports;
 mod pull_requests;
 mod readings;
+mod registries;
 mod reports;
 mod root;
 mod server;
@@ -51,4 +53,6 @@ mod traefik;
 pub use args::{ROLE, ServerArgs};
 pub use environment::{DnsAnswer, Environment, Lookup};
 pub use metrics::Metrics;
+#[doc(hidden)]
+pub use registries::Registries;
 pub use server::run;

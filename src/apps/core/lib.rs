@@ -35,6 +35,8 @@
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
 //! | [`template`] | `${NAME}` in the variables and files of a process |
 //! | [`switches`] | which variables a change of bindings would move to other data |
+//! | `backup_stop`, `image_copy` | the stop of a volume's writers for a backup; the copies of a stack's images |
+//! | `update_point`, `volume_moves` | what `app update` records; the volumes that its rollback mounts instead |
 //! | `fit` | whether a size fits the nodes |
 //! | `scheduler` | why the scheduler cannot place a pod |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
@@ -70,6 +72,8 @@ pub mod fit;
 pub mod foreign_files;
 pub mod fork;
 pub mod image;
+#[doc(hidden)]
+pub mod image_copy;
 pub mod job;
 pub mod kinds;
 pub mod launcher;

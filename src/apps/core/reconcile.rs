@@ -52,6 +52,7 @@ mod revision;
 mod rollback;
 mod rollout;
 mod route;
+mod saved_images;
 mod scaling;
 mod schedules;
 mod sizes;

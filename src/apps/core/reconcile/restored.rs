@@ -3,14 +3,14 @@
 //! What is built again is the source of the live release. The App's own may be one that has failed, or was rolled back.
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
-use super::{Question, Unavailable, Write, bindings, desired, images, status, volumes};
+use super::{Question, Unavailable, Write, bindings, desired, images, saved_images, status, volumes};
 use crate::api::{
     AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, annotation, label,
 };
 use crate::bindings::{Addon, AddonKind};
 use crate::data_kind::{BackupMethod, DataKind};
 use crate::promotion::Promotion;
-use crate::{job, project, render};
+use crate::{image_copy, job, project, render};
 
 /// Returns what the App waits for. Its workloads and its other requests wait with it.
 pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -19,7 +19,11 @@ pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
         return Ok(Some(state));
     }
     // Of the releases without a build, only a promoted one has an image that the platform has made.
-    let is_made = |live: &&Release| live.spec.build.is_some() || Promotion::last(pass.app).is_some();
+    let is_made = |live: &&Release| {
+        let mut copied = image_copy::originals(&live.spec).into_iter();
+        let has_copy = copied.any(|original| original.image.reference == live.spec.app_image().reference);
+        live.spec.build.is_some() || (Promotion::last(pass.app).is_some() && !has_copy)
+    };
     let built = pass.release(pass.status.live_release).filter(is_made);
     let is_released =
         restored.build.is_some() && pass.releases.last().is_some_and(|new| new.spec.build == restored.build);
@@ -32,6 +36,11 @@ pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
         _ => None,
     };
     if let Some(state) = waiting.map_or_else(|| awaited(pass), |state| Ok(Some(state)))? {
+        return Ok(Some(state));
+    }
+    if restored.request.is_none()
+        && let Some(state) = saved_images::release(pass)?
+    {
         return Ok(Some(state));
     }
     pass.status.restored = None;
@@ -109,13 +118,17 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
     let (number, status) = (build.spec.number, build.status.clone().unwrap_or_default());
     match (build.phase(), status.image) {
         (phase, _) if !phase.has_ended() => Ok(building(number)),
-        (BuildPhase::Succeeded, Some(image)) => Ok(awaited(pass)?.unwrap_or_else(|| {
+        (BuildPhase::Succeeded, Some(image)) => {
+            if let Some(state) = awaited(pass)? {
+                return Ok(state);
+            }
+            let old = saved_images::substituted(pass, &live.spec)?.unwrap_or_else(|| live.spec.clone());
             // With the basis of the latest release, the App asks for nothing that it did not ask for before.
             let basis = pass.releases.last().map_or(&live.spec.basis, |latest| &latest.spec.basis).clone();
             let image = Image { declared: live.spec.app_image().declared.clone(), ..image };
             let (build, reason) = (Some(number), Reason::Deploy);
-            desired::create(pass, ReleaseSpec { image, build, basis, reason, rollback_to: None, ..live.spec.clone() })
-        })),
+            Ok(desired::create(pass, ReleaseSpec { image, build, basis, reason, rollback_to: None, ..old }))
+        }
         _ => {
             let why = status.conditions.first().map_or("the build produced no image", |ready| &ready.message);
             Ok(gone(&format!("build {number} could not rebuild it ({why})")))

@@ -106,6 +106,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_release_names_the_digest_of_each_process_whatever_its_registry() {
+        let pinned = |digest: &str| serde_json::json!({"pinned": {"image": {"reference": format!("hub/x@{digest}")}}});
+        let resolved = serde_json::json!({"db": pinned("sha256:a"), "web": pinned("sha256:b")});
+        let (mut named, mut release) = (Named::default(), Release::default());
+        release.spec.resolved = bko_base::json::from_value(&resolved).unwrap();
+        named.release(&release);
+        assert_eq!(Vec::from_iter(&named.digests), ["a", "b"]);
+    }
+
+    #[test]
     fn a_reference_names_a_digest_or_else_a_tag() {
         let mut named = Named::default();
         for reference in ["sha256:a", "r:5000/x@sha256:b", "r:5000/x:v1@sha256:c", "r:5000/x/y:v2", "r:5000/z"] {

@@ -23,6 +23,7 @@ mod rehearsals;
 mod restore_points;
 mod restored;
 mod routes;
+mod saved_images;
 mod scaling;
 mod sites;
 mod sleep;

@@ -49,6 +49,8 @@ use kube_core as core;
 
 pub mod affinity;
 pub mod api;
+#[doc(hidden)]
+pub mod backup_stop;
 pub mod bindings;
 pub mod buildpacks;
 #[doc(hidden)]

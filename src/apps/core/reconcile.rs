@@ -60,6 +60,7 @@ mod source_file;
 mod stalled_build;
 mod standby;
 mod status;
+mod stopped_writers;
 mod stores;
 mod support;
 mod upstreams;

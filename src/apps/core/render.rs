@@ -17,6 +17,7 @@ mod pull;
 pub mod rehearsal;
 mod standby;
 mod volumes;
+mod volume_owner;
 
 pub use awaited::await_addons;
 pub(crate) use awaited::{WAIT_CONTAINER, await_policies};
@@ -36,6 +37,8 @@ pub use process::one_off;
 pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job, single_run};
 pub(crate) use standby::{standby_job, standby_order};
 pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, sharers};
+#[doc(hidden)]
+pub use volume_owner::as_owner_of;
 
 use crate::api::{MANAGER, Resources, label};
 use crate::quantity;

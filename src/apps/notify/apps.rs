@@ -4,6 +4,7 @@
 mod tests;
 
 use bko_apps_core::api::{AppPhase, AppStatus, HeadState, READY, RunResult, ScheduleStatus, WAITING_FOR_ACCEPTANCE};
+use bko_apps_core::backup_stop::STOPPED_FOR_BACKUP;
 use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::connection::SOURCE;
 use bko_apps_core::disk::Stop;
@@ -20,6 +21,10 @@ pub(crate) fn judge(app: &App) -> Sights {
         if let Some(schedule) = &state.schedule {
             sights.insert(format!("cron/{name}/{process}"), cron(name, process, schedule));
         }
+    }
+    // Processes that need a database are not ready while a backup has stopped it.
+    if condition::find(&status.conditions, READY).is_some_and(|it| it.reason == STOPPED_FOR_BACKUP) {
+        sights.values_mut().for_each(|sight| *sight = Sight::Unsure);
     }
     // The stop has its own message, and says nothing about how the processes would run. The status lags behind it.
     let is_shown_as_stopped =

@@ -46,6 +46,9 @@ sections:
       VolumeZone: A process can only mount volumes of one zone.
       WaitingForData, DataMissing: A volume is still being filled from its backup, or could not be filled.
       StoppedForDisk: The app's data exceeds its size on a [nearly full disk](../apps/server.md#when-the-disk-is-full).
+      StoppedForBackup: >-
+        The processes that write to a volume are [stopped for its backup](../apps/volume-backups.md#stop-a-database-for-its-backup),
+        or are starting again. The Volume has a condition of this name.
       UnknownData: >-
         A restore has found [data that its archive does not know](../operate/restore.md#data-that-the-archive-does-not-know).
       HostTaken: Another app had that domain first.

@@ -12,6 +12,7 @@
 //! | `pass` | the plan while it is being made |
 //! | `backups`, `restore`, `fetch` | when to back up, to restore, and to open a backup for reading single files |
 //! | `run` | runs the one or two Jobs that each of these needs |
+//! | `writers` | stops the processes that write to a volume while it is read |
 //! | `pod`, `claim`, `snapshot` | build the Jobs, mount the claim, and take a snapshot of it |
 
 mod backups;
@@ -28,6 +29,7 @@ mod snapshot;
 mod source;
 #[cfg(test)]
 mod tests;
+mod writers;
 
 use bko_apps_core::api::{BACKUPS, FETCH, RESTORED, annotation};
 use bko_apps_core::config::Config;
@@ -61,6 +63,7 @@ pub fn plan(source: &BackupSource, observed: &Observed, settings: &Settings, now
     let mut pass = BackupPass::new(source, observed, settings, now);
     let is_filled = restore::keep(&mut pass);
     backups::keep(&mut pass, is_filled);
+    writers::release(&mut pass);
     fetch::keep(&mut pass);
     pass.finish()
 }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::context::{Pass, State, Step, Stop};
+use super::stopped_writers::Stops;
 use super::{
     Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, exits, held_release,
     kept_images, new_volumes, openness, order, rehearsal_request, rehearsals, releases, restored, rollback, rollout,
@@ -162,8 +163,12 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     builds::follow(pass)?;
     let route = route::decide(pass)?;
     super::addon_sleep::decide(pass)?;
-    let (workloads, limit) = workloads::objects(pass, route.dormancy())?;
-    let course = rollout::advance(pass, &workloads, are_releases_current)?;
+    let (mut workloads, limit) = workloads::objects(pass, route.dormancy())?;
+    let stops = Stops::find(pass);
+    stops.apply(&mut workloads);
+    let may_decide = are_releases_current && !stops.hold_release(pass);
+    let course = rollout::advance(pass, &workloads, may_decide)?;
+    let course = stops.explain(pass, course);
     let course = super::addon_sleep::explain(pass, course)?;
     scaling::tell(pass);
     rehearsals::follow(pass)?;
@@ -219,6 +224,7 @@ fn keep_web(pass: &mut Pass<'_>) -> Step {
     let (wanted, _) = workloads::objects(pass, route.dormancy())?;
     let mut objects = order::due(pass, &wanted);
     objects.retain(|one| Live(one).is("Deployment") && Live(one).label(label::PROCESS) == Some(validate::WEB));
+    Stops::find(pass).apply(&mut objects);
     route.keep(pass);
     workloads::keep(pass, &objects);
     super::addon_sleep::wake(pass);

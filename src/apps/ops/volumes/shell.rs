@@ -102,7 +102,8 @@ fn pod(app: &str, volume: &Volume, release: Option<&ReleaseSpec>, others: &[Pod]
         ..parts::restricted_pod(DEFAULT_USER, None, vec![container])
     };
     if let Some(release) = release {
-        render::as_volume_owner(&mut spec, release, true);
+        let origin = volume.spec.recovery.as_ref().map_or("", |recovery| recovery.from.as_str());
+        render::as_owner_of(&mut spec, release, &[volume.name_any().as_str(), origin], true);
         spec.security_context.get_or_insert_default().fs_group_change_policy = Some("OnRootMismatch".into());
     }
     private_images::add_pull_secrets(&mut spec, config);

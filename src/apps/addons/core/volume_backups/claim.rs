@@ -2,7 +2,7 @@
 //!
 //! In: a pod's spec, and what was observed of the project. Out: the spec with its mount, node and user. IO: none.
 
-use bko_apps_core::render::as_volume_owner;
+use bko_apps_core::render::as_owner_of;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{claim_volume, mount};
 use k8s_openapi::api::core::v1::{
@@ -33,7 +33,7 @@ pub(super) enum Access<'a> {
     Write,
 }
 
-/// Mounts the claim in the pod's main container. The pod of a volume runs as the app's user, who owns the files.
+/// Mounts the claim in the pod's main container. The pod of a volume runs as the user who owns the files.
 pub(super) fn attach(pod: &mut PodSpec, pass: &BackupPass<'_>, site: &Site, access: Access<'_>) -> Result<(), Failure> {
     let claim = pass.observed.claim.as_ref().ok_or_else(|| Failure::other("the volume claim no longer exists"))?;
     let release = site.release(pass.observed.app.as_ref()).filter(|_| pass.source.kind == Kind::Volume);
@@ -56,7 +56,8 @@ pub(super) fn attach(pod: &mut PodSpec, pass: &BackupPass<'_>, site: &Site, acce
     }
     let destroyed = site.last_user.filter(|_| pass.source.kind == Kind::Volume).map(LastUser::to_release);
     if let Some(release) = release.or(destroyed.as_ref()) {
-        as_volume_owner(pod, release, writes);
+        let origin = pass.source.recovery.as_ref().map(|recovery| recovery.from.as_str());
+        as_owner_of(pod, release, &Vec::from_iter([pass.source.name()].into_iter().chain(origin)), writes);
     }
     Ok(())
 }

@@ -38,6 +38,8 @@ pub(super) struct BackupPass<'a> {
     plan: Plan,
     /// The Events to write after the status, which keeps the next pass from repeating them.
     pub(super) events: Vec<Write>,
+    /// Whether the running backup needs the writers of its volume stopped.
+    pub(super) stops_writers: bool,
     lacks_site: bool,
 }
 
@@ -59,6 +61,7 @@ impl<'a> BackupPass<'a> {
             in_use: Vec::new(),
             plan: Plan::default(),
             events: Vec::new(),
+            stops_writers: false,
             lacks_site: false,
         }
     }

@@ -28,6 +28,8 @@ use crate::{location, redis};
 
 /// The label that holds a Job's [`Purpose`].
 pub(super) const PURPOSE: &str = "shpyrd.io/purpose";
+/// The step of a client Job that reads a volume for a backup.
+pub(super) const SAVE: &str = "save";
 const FETCH_DEADLINE_SECONDS: i64 = 3600;
 
 /// What a Job is for.
@@ -52,7 +54,7 @@ impl Purpose<'_> {
     /// The main step of the client Job. `None` if the trusted Job reaches the data over the network, and needs none.
     pub(super) fn client_step(self, kind: Kind) -> Option<&'static str> {
         match (self, kind) {
-            (Self::Backup, Kind::Volume) => Some("save"),
+            (Self::Backup, Kind::Volume) => Some(SAVE),
             (Self::Restore, Kind::Volume | Kind::Redis) => Some("fill"),
             (Self::Backup, Kind::Bucket | Kind::Redis) | (Self::Restore, Kind::Bucket) => None,
             (Self::Fetch(_), Kind::Volume | Kind::Bucket | Kind::Redis) => Some("wait"),
@@ -172,7 +174,7 @@ fn metadata(pass: &BackupPass<'_>, purpose: Purpose<'_>, namespace: &str, name: 
 fn volumes(secret: &str, kind: Kind, step: &str) -> Vec<Volume> {
     // The file of a Redis is as large as its memory allows. Copies of SQLite databases are as large as their volume
     // allows, and the step `save`, which makes them, leaves enough of the node's disk free.
-    let size_limit = if kind == Kind::Redis || step == "save" { None } else { Some("20Gi") };
+    let size_limit = if kind == Kind::Redis || step == SAVE { None } else { Some("20Gi") };
     vec![empty_dir("work", None), empty_dir("scratch", size_limit), secret_volume("secrets", secret)]
 }
 

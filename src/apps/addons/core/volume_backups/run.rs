@@ -19,8 +19,8 @@ use k8s_openapi::api::batch::v1::Job;
 
 use super::pass::BackupPass;
 use super::pod::{self, PURPOSE, Purpose};
-use super::snapshot;
 use super::source::Status;
+use super::{snapshot, writers};
 use crate::bucket::Key;
 use crate::job_failure::Failure;
 use crate::jobs::pod::{owned_by, secret};
@@ -157,7 +157,14 @@ impl<'a> Run<'a> {
         let name = client.job.metadata.name().to_owned();
         let reads_snapshot = name != self.name;
         if reads_snapshot && !snapshot::ensure(pass, &client) {
+            // Writers that have been started again are not stopped a second time.
+            if self.stops_writers(pass) {
+                writers::keep_stopped(pass)?;
+            }
             return self.start_client(pass, trusted, false);
+        }
+        if self.stops_writers(pass) && is_reading_claim(pass, &client, reads_snapshot) {
+            writers::keep_stopped(pass)?;
         }
         let progress = client_progress(pass, &client, reads_snapshot)?;
         if pass.config.network_policy && !pass.observed.project.policies.contains(&name) {
@@ -181,6 +188,11 @@ impl<'a> Run<'a> {
         if let Some(ip) = trusted.ready_address().and_then(|ip| ip.parse::<IpAddr>().ok())
             && let Some(site) = pass.site()
         {
+            if self.stops_writers(pass)
+                && let Some(awaited) = writers::stop(pass, site)?
+            {
+                return Ok(Progress::Waiting(awaited));
+            }
             let claim = pass.observed.claim.as_ref().filter(|_| may_snapshot && self.purpose == Purpose::Backup);
             let from_snapshot = claim.and_then(|claim| snapshot::class(site, claim)).is_some();
             let name = if from_snapshot { self.snapshot_name() } else { self.name.clone() };
@@ -188,10 +200,24 @@ impl<'a> Run<'a> {
             let Order { kind, keeps_data, restore, empties, .. } = self.order.clone();
             let address = SocketAddr::new(ip, PORT).to_string();
             let order = Order { kind, keeps_data, restore, empties, address, ..Order::default() };
-            pass.create(&self.ranked(pass, pod::client_job(pass, site, self.purpose, (&name, from_snapshot), &order)?));
+            let mut client = pod::client_job(pass, site, self.purpose, (&name, from_snapshot), &order)?;
+            if self.stops_writers(pass) && !from_snapshot {
+                client.spec.get_or_insert_default().active_deadline_seconds = Some(writers::deadline_seconds(pass));
+            }
+            pass.create(&self.ranked(pass, client));
         }
         Ok(Progress::Starting)
     }
+
+    fn stops_writers(&self, pass: &BackupPass<'_>) -> bool {
+        self.purpose == Purpose::Backup && writers::must_stop(pass)
+    }
+}
+
+/// Whether a backup's client Job, or the snapshot that it waits for, would still see a write to the claim.
+fn is_reading_claim(pass: &mut BackupPass<'_>, client: &ObservedJob<'_>, reads_snapshot: bool) -> bool {
+    let has_ended = job::end(client.job).is_some() || client.has_completed(pod::SAVE);
+    !has_ended && (!reads_snapshot || !snapshot::is_taken(pass, client))
 }
 
 /// The progress of a task by its client Job. After the client has succeeded, the trusted Job verifies its work.

@@ -70,6 +70,15 @@ pub(super) fn ensure(pass: &mut BackupPass<'_>, reader: &ObservedJob<'_>) -> boo
     true
 }
 
+/// Whether the storage has taken the snapshot of a Job, which may be long before a disk can be made from it.
+pub(super) fn is_taken(pass: &mut BackupPass<'_>, reader: &ObservedJob<'_>) -> bool {
+    if reader.has_started() {
+        return true;
+    }
+    let mut snapshots = pass.site().into_iter().flat_map(|site| &site.snapshots);
+    snapshots.any(|it| Live(it).name() == Some(reader.job.metadata.name()) && it["status"]["creationTime"].is_string())
+}
+
 /// A pod's volume with a copy of `claim`, which is made from the snapshot of `job` and deleted with the pod.
 pub(super) fn volume(name: &str, claim: &PersistentVolumeClaim, job: &ObjectMeta) -> Volume {
     let storage_class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());

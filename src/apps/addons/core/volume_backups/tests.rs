@@ -1,6 +1,7 @@
 //! Plans, carried out on a project in memory. The test plays the pods.
 
 mod world;
+mod writers;
 
 use bko_apps_core::api::{Release, RunAs};
 use jiff::SignedDuration;

@@ -29,6 +29,7 @@ mod sites;
 mod sleep;
 mod source_file;
 mod start_order;
+mod stopped_writers;
 mod volumes;
 mod writes;
 

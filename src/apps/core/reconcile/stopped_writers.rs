@@ -1,0 +1,107 @@
+//! Stops the processes that write to a volume while its backup asks for that. See [`crate::backup_stop`].
+
+use std::collections::BTreeSet;
+
+use bko_base::condition;
+use bko_base::object::Live;
+use bko_workload::fields::MetadataExt as _;
+use bko_workload::live::LiveExt as _;
+use jiff::SignedDuration;
+use serde_json::Value;
+
+use super::context::{Pass, State};
+use super::quota;
+use crate::api::{AppPhase, Mount, READY, label};
+use crate::backup_stop::{self, EXPIRY, STOPPED_FOR_BACKUP};
+
+/// How long after a stop the processes may take to recover before their trouble is reported.
+const RESTART_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const POLL_SECONDS: u64 = 5;
+
+/// The stops that backups have asked for.
+#[derive(Default)]
+pub(super) struct Stops<'a> {
+    /// The volumes that are being read.
+    volumes: Vec<&'a str>,
+    /// The process types that write to them.
+    writers: BTreeSet<&'a str>,
+    /// Whether a stop has ended a moment ago.
+    is_recent: bool,
+}
+
+impl<'a> Stops<'a> {
+    pub(super) fn find(pass: &Pass<'a>) -> Self {
+        let mut stops = Self::default();
+        let Some(release) = pass.release(pass.status.target_release) else { return stops };
+        let is_migrating =
+            pass.coming_release().is_some_and(|new| Some(new.spec.number) == pass.status.started_release);
+        // A rollout must see its instances run. Above its quota, an app would not get a stopped instance back.
+        let may_stop = || {
+            pass.status.rolling_since.is_none() && !is_migrating && quota::check(pass, &release.spec.processes).is_ok()
+        };
+        for volume in &pass.observed.volumes {
+            let name = volume.metadata.name();
+            let conditions = volume.status.as_ref().map_or(&[][..], |status| &status.conditions[..]);
+            let asked = condition::find(conditions, STOPPED_FOR_BACKUP);
+            let Some(asked) = asked.filter(|_| backup_stop::is_wanted(&pass.app.spec, name)) else { continue };
+            let age = pass.now.duration_since(asked.last_transition_time.0);
+            if asked.status != "True" {
+                stops.is_recent |= age < RESTART_TIMEOUT;
+            } else if age >= EXPIRY {
+                stops.is_recent |= age < EXPIRY + RESTART_TIMEOUT;
+            } else if may_stop() {
+                let writes = |mount: &Mount| mount.name == name && !mount.read_only;
+                let writers = release.spec.processes.iter().filter(|(_, process)| process.volumes.iter().any(writes));
+                stops.writers.extend(writers.map(|(name, _)| name.as_str()));
+                stops.volumes.push(name);
+            }
+        }
+        stops
+    }
+
+    /// Whether a new release must wait. Without instances, its rollout would succeed whatever its image does.
+    pub(super) fn hold_release(&self, pass: &Pass<'_>) -> bool {
+        !self.writers.is_empty() && pass.coming_release().is_some()
+    }
+
+    /// Takes the instances and the scheduled runs of the writers out of the wanted workloads.
+    pub(super) fn apply(&self, workloads: &mut [Value]) {
+        for workload in workloads {
+            if Live(workload).label(label::PROCESS).is_none_or(|name| !self.writers.contains(name)) {
+                continue;
+            }
+            if Live(workload).is("Deployment") {
+                workload["spec"]["replicas"] = 0.into();
+            } else if Live(workload).is("CronJob") {
+                workload["spec"]["suspend"] = true.into();
+            }
+        }
+    }
+
+    /// The state of the app in the place of `course`, which takes a stop for a rollout, or its effects for a failure.
+    pub(super) fn explain(&self, pass: &mut Pass<'_>, course: State) -> State {
+        let live = pass.status.live_release.unwrap_or(0);
+        let coming = pass.coming_release().map(|release| release.spec.number);
+        if self.writers.is_empty() {
+            let ready = condition::find(&pass.status.conditions, READY);
+            let was_stopped = ready.is_some_and(|ready| ready.reason == STOPPED_FOR_BACKUP);
+            let has_failed = pass.status.latest_release != pass.status.live_release;
+            if !(was_stopped && self.is_recent) || has_failed || course.phase == AppPhase::Running {
+                return course;
+            }
+            pass.again(POLL_SECONDS);
+            let message = format!("v{live} is starting again after a backup");
+            return State::new(AppPhase::Running, STOPPED_FOR_BACKUP, message);
+        }
+        // The stop must expire even if nothing changes.
+        pass.again(POLL_SECONDS);
+        let (volumes, writers) = (self.volumes.join(", "), Vec::from_iter(self.writers.iter().copied()).join(", "));
+        let stop = format!("the backup of volume {volumes} has stopped {writers} until the files are read");
+        match coming {
+            Some(number) => State::new(AppPhase::Pending, STOPPED_FOR_BACKUP, format!("v{number} is waiting: {stop}")),
+            // A backup fixes nothing, so an earlier failure stays.
+            None if course.phase == AppPhase::Failed && pass.status.phase == Some(AppPhase::Failed) => course,
+            None => State::new(AppPhase::Running, STOPPED_FOR_BACKUP, format!("v{live} is live, and {stop}")),
+        }
+    }
+}

@@ -43,6 +43,7 @@ mod store;
 mod terminal;
 mod topics;
 mod tunnel;
+mod update;
 mod verb;
 mod volumes;
 

@@ -30,6 +30,7 @@ mod fit;
 mod follow;
 pub(crate) mod health;
 pub(crate) mod hidden;
+pub(crate) mod image_updates;
 pub mod inspect;
 pub mod instances;
 pub mod kept;

@@ -136,6 +136,7 @@ async fn call(row: &Row, name: &str, client: &Client, number: usize, values: &[(
         ("{build}", "1"),
         ("{rehearsal}", "1"),
         ("{parent}", PROJECT),
+        ("{request}", NO_UUID),
     ];
     let absent =
         [("{token}", NO_UUID), ("{grant}", NO_UUID), ("{key}", "none"), ("{namespace}", "none"), ("{name}", "none")];

@@ -38,6 +38,7 @@ mod schedules;
 mod settings;
 mod sockets;
 mod streams;
+mod updates;
 mod views;
 mod webhook;
 
@@ -78,6 +79,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         promotions::endpoints,
         rehearsals::endpoints,
         restore_points::endpoints,
+        updates::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }

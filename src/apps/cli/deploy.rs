@@ -67,7 +67,8 @@ pub(super) struct SourceArgs {
     /// Keep the app's settings, and ignore the repository's shpyrd.yaml now and in later commits
     #[arg(long, requires = "git", conflicts_with_all = ["file", "settings_from_source"])]
     keep_settings: bool,
-    /// Confirm that this add-on replaces another one that provides the same variables, instead of at a prompt
+    /// Confirm that this add-on replaces another one that provides the same variables, instead of at a prompt, or that
+    /// this volume replaces its restored copy
     #[arg(long, value_name = "ADDON")]
     switch_to: Vec<String>,
 }

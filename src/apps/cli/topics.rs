@@ -7,7 +7,10 @@ use clap::{Arg, Command};
 /// Each topic becomes a heading that ends with "commands:", by which tests/released finds the verbs below it.
 const TOPICS: [(&str, &[&str]); 8] = [
     ("Basic", &["init", "create", "deploy", "list", "info", "open", "destroy"]),
-    ("Release", &["releases", "builds", "rollback", "redeploy", "promote", "cancel", "rehearse", "rehearsals"]),
+    (
+        "Release",
+        &["releases", "builds", "rollback", "redeploy", "update", "promote", "cancel", "rehearse", "rehearsals"],
+    ),
     ("Git", &["connect", "disconnect", "previews", "credentials"]),
     ("Process", &["config", "scale", "resize", "restart", "run", "schedules"]),
     ("Troubleshooting", &["ps", "logs", "metrics", "shell", "drains"]),

@@ -8,7 +8,7 @@ use super::session::Cli;
 use super::{
     access, addons, config, connect, credentials, deploy, domains, drains, entrances, exposure, follow, init, inspect,
     kept, lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases,
-    restore_point, safety, schedules, shell, store, tunnel, volumes,
+    restore_point, safety, schedules, shell, store, tunnel, update, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -120,7 +120,7 @@ pub(super) enum Verb {
         /// The release, such as 3 or v3 [default: the one that was live before]
         #[arg(value_name = "N", value_parser = release_number)]
         number: Option<u32>,
-        /// Roll back code and databases to just before the release command of this release
+        /// Roll back code and data to just before this release's release command, or before its `app update`
         #[arg(long, value_name = "N", value_parser = release_number, conflicts_with = "number")]
         data_before: Option<u32>,
         /// Also roll back the images of processes that have their own image and write to a volume
@@ -135,6 +135,12 @@ pub(super) enum Verb {
         "app promote --from staging --dry-run -a shop  # Only show the commits that would be promoted",
     ])]
     Promote(promote::PromoteArgs),
+    /// Back up the data, and release the images whose tags have moved
+    #[command(examples = [
+        "app update --check -a shop  # Show which image tags have moved",
+        "app update -a shop  # Back up the volumes and databases, and release the new images",
+    ])]
+    Update(update::UpdateArgs),
     /// Create a new release with the same content, and replace all instances
     Redeploy {
         /// Build the source again, or resolve the image again
@@ -309,6 +315,7 @@ impl Verb {
             }
             Self::Rollback { number, change, .. } => change.run(cli, Order::Rollback(number)).await,
             Self::Promote(args) => promote::run(cli, args).await,
+            Self::Update(args) => update::run(cli, args).await,
             Self::Redeploy { no_cache: true, change, .. } => deploy::rebuild_without_cache(cli, &change).await,
             Self::Redeploy { rebuild, change, .. } => change.run(cli, Order::Redeploy { rebuild }).await,
             Self::Restart(change) => change.run(cli, Order::Restart).await,

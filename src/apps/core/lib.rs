@@ -111,9 +111,13 @@ pub mod sites;
 pub mod stores;
 pub mod switches;
 pub mod template;
+#[doc(hidden)]
+pub mod update_point;
 pub mod validate;
 #[doc(hidden)]
 pub mod volume_fill;
+#[doc(hidden)]
+pub mod volume_moves;
 mod written;
 
 // The path under which this module was released.

@@ -9,15 +9,15 @@ mod edge;
 mod entrances;
 mod identity;
 mod network;
-mod own_settings;
 mod one_off_as;
+mod own_settings;
 mod probe;
 mod process;
 mod pull;
 pub mod rehearsal;
 mod standby;
-mod volumes;
 mod volume_owner;
+mod volumes;
 
 pub use awaited::await_addons;
 pub(crate) use awaited::{WAIT_CONTAINER, await_policies};
@@ -31,14 +31,14 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::Resource;
 pub(crate) use network::{policies, route, service};
-pub(crate) use own_settings::secret_entries;
 pub use one_off_as::one_off_as;
+pub(crate) use own_settings::secret_entries;
 pub use process::one_off;
 pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job, single_run};
 pub(crate) use standby::{standby_job, standby_order};
-pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, sharers};
 #[doc(hidden)]
 pub use volume_owner::as_owner_of;
+pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, sharers};
 
 use crate::api::{MANAGER, Resources, label};
 use crate::quantity;

@@ -7,8 +7,24 @@ use crate::api::{Binding, Release, RestorePoint};
 use crate::bindings::AddonKind::Postgres;
 
 /// The longest name of an add-on.
-const LONGEST_NAME: usize = 40;
+#[doc(hidden)]
+pub const LONGEST_NAME: usize = 40;
 const BEFORE: &str = "-before-v";
+
+/// A name without the ending that [`copy_name`] adds.
+#[doc(hidden)]
+pub fn original_name(name: &str) -> &str {
+    name.split(BEFORE).next().unwrap_or_default()
+}
+
+/// The name, of at most `longest` bytes, of a copy with the data from before a release.
+#[doc(hidden)]
+pub fn copy_name(original: &str, longest: usize, release: u32, attempt: u32) -> String {
+    let end = if attempt > 1 { format!("{BEFORE}{release}-{attempt}") } else { format!("{BEFORE}{release}") };
+    let start = original_name(original);
+    let start = &start[..start.floor_char_boundary(longest.saturating_sub(end.len()))];
+    format!("{}{end}", start.trim_end_matches('-'))
+}
 
 impl Release {
     /// One for each bound database, once its release command has been started.
@@ -20,10 +36,7 @@ impl Release {
 impl RestorePoint {
     /// The name of a database that is made of it. Each further `attempt` after 1 gives another name.
     pub fn copy_name(&self, release: u32, attempt: u32) -> String {
-        let end = if attempt > 1 { format!("{BEFORE}{release}-{attempt}") } else { format!("{BEFORE}{release}") };
-        let start = self.database.split(BEFORE).next().unwrap_or_default();
-        let start = &start[..start.floor_char_boundary(LONGEST_NAME - end.len())];
-        format!("{}{end}", start.trim_end_matches('-'))
+        copy_name(&self.database, LONGEST_NAME, release, attempt)
     }
 
     /// The command that makes such a database and changes nothing else, unless the point is missing.

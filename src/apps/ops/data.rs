@@ -2,6 +2,8 @@
 
 pub(crate) mod fetch;
 pub(crate) mod restore;
+pub(crate) mod update_backups;
+pub(crate) mod update_copies;
 
 use bko_apps_addons_core::unfilled::{self, EMPTY, RESTORE_FAILED};
 use bko_apps_addons_core::volume_backups::{self, BackupSource};

@@ -1,17 +1,19 @@
-//! Returns code and data to the restore points of a release command. Shell.
+//! Returns code and data to the restore points of a release command, or to the backups of `app update`. Shell.
 //!
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
 use bko_apps_addons_core::names;
-use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint, annotation};
+use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint, WITH_IMAGES, annotation};
 use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_apps_core::restore_point::Moves;
+use bko_apps_core::update_point::UpdatePoint;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::addons::backups::{self, Restore};
 use super::addons::{self, Resource};
 use super::change::Change;
 use super::context::{Context, Outcome, refused};
+use super::data::update_copies;
 use super::event::Event;
 use super::follow::Goal;
 use super::inspect::no_release;
@@ -25,8 +27,12 @@ const NAMES: u32 = 20;
 pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) -> Outcome<Submitted> {
     let ctx = &ctx.acting_as_caller().await;
     super::rehearse::require(ctx, "roll back to a restore point").await?;
-    version::check(ctx, &ctx.app().await?)?;
+    let app = ctx.app().await?;
+    version::check(ctx, &app)?;
     let releases = ctx.list::<Release>("").await?;
+    if let Some(point) = UpdatePoint::of(&app).filter(|point| is_of_release(point, &releases, number)) {
+        return Box::pin(undo_update(ctx, &point, &releases, note)).await;
+    }
     let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());
     for point in points {
         let old = &point.database;
@@ -43,6 +49,29 @@ pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) 
     }
     let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, moves.request(live)), |_| Ok(()));
     let request = change.submit(ctx, note.or_else(|| Some(format!("with the data from before v{number}")))).await?;
+    Ok(Submitted { handle: request.handle(), request: request.token, version: None })
+}
+
+fn is_of_release(point: &UpdatePoint, releases: &[Release], number: u32) -> bool {
+    let spec = |number: u32| releases.iter().map(|release| &release.spec).find(|spec| spec.number == number);
+    spec(number).zip(spec(point.before)).is_some_and(|(release, before)| point.has_made(release, before))
+}
+
+/// Rolls back all images to those from before `app update`, on copies of the data that it has backed up.
+async fn undo_update(ctx: &Context, point: &UpdatePoint, all: &[Release], note: Option<String>) -> Outcome<Submitted> {
+    let (before, number) = (point.before, point.before + 1);
+    if all.iter().any(|release| release.spec.number == before && release.is_trimmed()) {
+        return Err(refused(format!(
+            "the images of v{before} were deleted to free disk space, so nothing was restored"
+        )));
+    }
+    if point.backups.is_empty() {
+        ctx.warn(format!("the update to v{number} has no backups, so only the images return"));
+    }
+    let moves = update_copies::make(ctx, &point.backups, number, all).await?;
+    let request = moves.request(before).replacen(&before.to_string(), &format!("{before}{WITH_IMAGES}"), 1);
+    let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, request), |_| Ok(()));
+    let request = change.submit(ctx, note.or_else(|| Some(format!("undoes the update to v{number}")))).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
 }
 

@@ -1,18 +1,20 @@
 //! What the verbs say and refuse about a switch to other data. Shell.
 
-use bko_apps_core::api::{Release, annotation};
+use bko_apps_core::api::{App, Release, annotation};
 use bko_apps_core::marker::MOVES;
 use bko_apps_core::switches::{self, between};
+use bko_apps_core::volume_moves;
 use bko_base::error::{Code, Failure};
 
 use super::config;
 use super::context::{Context, Outcome, refused};
-use super::deploy::Deploy;
+use super::deploy::{Deploy, Settings};
 use super::event::Event;
 
 /// Refuses a deploy that would switch to an add-on which it does not name.
 pub(super) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
     let app = ctx.app().await?;
+    keep_restored_volumes(&app, deploy)?;
     let file = deploy.settings.as_ref().map(|settings| (settings.place.as_str(), &settings.spec.bindings[..]));
     if app.spec.bindings.is_empty() && file.is_none_or(|(_, bindings)| bindings.is_empty()) {
         return Ok(());
@@ -22,6 +24,18 @@ pub(super) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
     // Somebody who may deploy need not have the right to read config vars.
     let config_vars = config::list(ctx).await.map(|(_, names)| names).unwrap_or_default();
     switches::check(&app, file, live, &config_vars, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
+}
+
+/// After a rollback of data, `shpyrd.yaml` may still name a volume with the data that the rollback has left behind.
+fn keep_restored_volumes(app: &App, deploy: &Deploy) -> Outcome {
+    let Some(Settings { place, spec }) = &deploy.settings else { return Ok(()) };
+    match volume_moves::reverted(&app.spec, spec) {
+        Some((copy, other)) if deploy.switch_to.iter().all(|agreed| agreed != other) => {
+            let why = format!("{place} mounts the volume {other}, which a rollback has replaced with {copy}");
+            Err(refused(why).hint(format!("write {copy} in its place, or pass `--switch-to {other}` to mount {other}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// What a new release switches. A rollback does so as a side effect, which its user may not expect.

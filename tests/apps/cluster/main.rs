@@ -51,6 +51,7 @@ mod scratch;
 mod standby;
 mod state;
 mod stores;
+mod updates;
 mod wal;
 
 use std::process::ExitCode;
@@ -97,6 +98,7 @@ fn main() -> ExitCode {
         hosts::tests(),
         standby::tests(),
         stores::tests(),
+        updates::tests(),
         crashes::tests(),
         notify::tests(),
         previews::tests(),

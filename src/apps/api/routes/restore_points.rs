@@ -10,7 +10,7 @@ use crate::ops::{Outcome, Submitted, restore_points};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     const PATH: &str = "/api/projects/{project}/releases/{release}/restore";
-    let summary = "Rolls back code and databases to just before a release command.";
+    let summary = "Rolls back code and data to just before a release command, or an update of images.";
     let route = change(Method::POST, PATH, "rollBackData", "Roll back code and data", summary);
     vec![route.versioned().takes(answers!(roll_back, body))]
 }

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, WITH_IMAGES, annotation};
 use crate::restore_point::Moves;
+use crate::volume_moves;
 
 /// Answers the annotation, if it is new. Returns what goes on for it.
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -71,6 +72,10 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if is_moving {
         return Err(pass.change_app(|app| app.spec.bindings = of_app));
     }
+    let spec = match with_moved_volumes(pass, &moves, spec)? {
+        Ok(spec) => spec,
+        Err(state) => return Ok(Some(state)),
+    };
     sizes::drop_failed(pass, &old.spec)?;
     restore(pass, &config);
     Ok(Some(desired::create(pass, spec)))
@@ -127,6 +132,21 @@ fn choose<'a>(pass: &Pass<'a>, to: &str) -> Result<(&'a Release, Environment), S
     openness::check_rollback(pass, number, spec.app_image())?;
     let lost = || format!("the environment of v{number}, Secret \"{}\", no longer exists", spec.env_secret);
     Ok((old, Environment::find(pass, &spec.env_hash).ok_or_else(lost)?))
+}
+
+/// The release with the volumes that replace others. The App gets them first, so that its next release keeps them.
+fn with_moved_volumes(pass: &Pass<'_>, moves: &Moves, mut spec: ReleaseSpec) -> Step<Result<ReleaseSpec, State>> {
+    let before = spec.processes.clone();
+    volume_moves::remount(moves, &mut spec.processes);
+    if spec.processes == before {
+        return Ok(Ok(spec));
+    }
+    // The volumes were created a moment before the request, so the controller may not have seen them yet.
+    if let Err(problem) = volumes::check(pass, &spec.processes) {
+        return Ok(Err(State::new(AppPhase::Pending, "WaitingForData", problem.message)));
+    }
+    let moved = volume_moves::for_app(moves, &pass.app.spec);
+    if moved == pass.app.spec { Ok(Ok(spec)) } else { Err(pass.change_app(|app| app.spec = moved)) }
 }
 
 fn restore(pass: &mut Pass<'_>, config: &Variables) {

@@ -18,7 +18,7 @@ use crate::ops::volumes;
 /// How far the caller's clock may be ahead.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
 /// The fields of a spec that a copy does not get.
-const OWN: [&str; 4] = ["recovery", "fromSnapshot", "secretName", "deletionPolicy"];
+pub(super) const OWN: [&str; 4] = ["recovery", "fromSnapshot", "secretName", "deletionPolicy"];
 
 /// A new volume, bucket or key-value store, made of a backup. It has the settings of the old one, if that still exists.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]

@@ -3,6 +3,7 @@
 //! A promotion is the deploy of an image by its digest. What that image does not say about itself, such as the lines of
 //! its Procfile, travels in an annotation of the App. The controller puts it into the Release, so a rollback has it too.
 
+mod stack;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,8 @@ use bko_base::json;
 use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::stack::complete as complete_stack;
 use crate::api::{App, Declared, Exposure, HealthCheck, Image, ImageConfig, Process, ReleaseSpec};
 use crate::config::REGISTRY;
 use crate::{command, project, validate};
@@ -52,13 +55,14 @@ impl Promotion {
     pub fn new(release: &ReleaseSpec, to: &App) -> Self {
         let own = |digest| format!("{REGISTRY}/{}@sha256:{digest}", project::repository_path(&project::id(to)));
         let (image, config) = (release.app_image(), release.app_image().config.clone().unwrap_or_default());
+        let of_app_image = release.processes.iter().filter(|(_, one)| one.image.is_none());
         Self {
             from: release.app.clone(),
             release: release.number,
             image: private_digest(&image.reference).map_or_else(|| image.reference.clone(), own),
             revision: release.revision.clone(),
             root: release.run_as.as_ref().is_some_and(|user| user.uid == 0),
-            commands: release.processes.iter().map(|(name, one)| (name.clone(), words(one, &config))).collect(),
+            commands: of_app_image.map(|(name, one)| (name.clone(), words(one, &config))).collect(),
             offered: config.offered,
             declared: image.declared.clone(),
         }
@@ -87,15 +91,22 @@ impl Promotion {
     ) -> Result<(), Problem> {
         self.check_openness(release.app_image(), app)?;
         let mut all = std::mem::take(&mut app.spec.processes);
-        // A type that the app has given a command of its own does not depend on the image's list.
-        all.retain(|name, own| release.processes.contains_key(name) || !own.command.is_empty() || !own.args.is_empty());
+        // A type that the app has given a command or an image of its own does not depend on the image's list.
+        all.retain(|name, own| {
+            release.processes.contains_key(name)
+                || !own.command.is_empty()
+                || !own.args.is_empty()
+                || own.image.is_some()
+        });
         for (name, theirs) in &release.processes {
             let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));
-            let own = all.remove(name).unwrap_or_else(|| {
+            let present = all.remove(name);
+            let own = present.clone().unwrap_or_else(|| {
                 let Process { size, resources, .. } = sizes.get(name).filter(|_| !runs).cloned().unwrap_or_default();
                 Process { size, resources, ..Process::default() }
             });
-            all.insert(name.clone(), merged(own, theirs));
+            let access = app.spec.access.unwrap_or_default();
+            all.insert(name.clone(), stack::corrected(merged(own, theirs), present.as_ref(), theirs, access));
         }
         app.spec.processes = all;
         app.annotations_mut().insert(ANNOTATION.into(), json::to_value(self).to_string());

@@ -4,10 +4,10 @@ mod commits;
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::{App, AppPhase, Binding, Commit, Process, Release, ReleaseSpec, annotation};
+use bko_apps_core::api::{App, AppPhase, Binding, Commit, Image, Process, Release, ReleaseSpec, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::preview;
-use bko_apps_core::promotion::{Promotion, private_digest};
+use bko_apps_core::promotion::{Promotion, complete_stack, private_digest};
 use bko_base::error::{Code, Failure};
 use bko_base::printable;
 use schemars::JsonSchema;
@@ -81,8 +81,10 @@ impl Origin {
     fn apply(&self, app: &mut App, config: Option<&Config>) -> Outcome {
         let (promotion, live) = (Promotion::new(&self.live, app), &self.live);
         promotion.write(live, &self.app.spec.processes, app).map_err(|why| Failure::new(Code::Refused, why))?;
+        complete_stack(live, &self.app.spec, app);
+        let image = Some(promotion.image).filter(|_| !live.has_only_process_images());
         let subject = Some(format!("Promote {} v{}", live.app, live.number));
-        Deploy { image: Some(promotion.image), subject, ..Deploy::default() }.apply(app, config)?;
+        Deploy { image, subject, ..Deploy::default() }.apply(app, config)?;
         Commit::write(self.commit.as_ref(), &mut app.metadata);
         Ok(())
     }
@@ -104,8 +106,13 @@ async fn live(ctx: &Context, app: &App) -> Outcome<Option<ReleaseSpec>> {
     Ok(ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?.map(|release| release.spec))
 }
 
-fn digest(release: &ReleaseSpec) -> &str {
-    release.app_image().reference.rsplit('@').next().unwrap_or_default()
+fn digest(image: &Image) -> &str {
+    image.reference.rsplit('@').next().unwrap_or_default()
+}
+
+/// Whether a process runs the same image in both releases, wherever they pull it from.
+fn has_same_image(old: &ReleaseSpec, new: &ReleaseSpec, process: &str) -> bool {
+    digest(old.image_of(process)) == digest(new.image_of(process))
 }
 
 impl Change {
@@ -119,7 +126,8 @@ impl Change {
                 .hint("nothing was changed; review the changes in that release, and promote again"));
         }
         let app = origin.check(ctx, app, config.as_ref()).await?;
-        if let Some(sha256) = private_digest(&origin.live.app_image().reference) {
+        let own_image = private_digest(&origin.live.app_image().reference);
+        if let Some(sha256) = own_image.filter(|_| !origin.live.has_only_process_images()) {
             let (own, other) = (Sources::of(ctx, &app).await?, Sources::of(&origin.ctx, &origin.app).await?);
             if !own.copy_image(&other, sha256).await? {
                 return Err(refused(format!("the registry no longer has the image of {from} v{}", origin.live.number))
@@ -142,7 +150,9 @@ pub(crate) async fn plan(ctx: &Context, from: &str, asker: Asker) -> Outcome<Pla
     if !missing.is_empty() {
         warnings.push(format!("{from} has variables that are missing in {}: {}", ctx.name, missing.join(", ")));
     }
-    let is_current = old.is_some_and(|old| digest(old) == digest(new));
+    let is_current = old.is_some_and(|old| {
+        digest(old.app_image()) == digest(new.app_image()) && new.resolved.keys().all(|it| has_same_image(old, new, it))
+    });
     let is_done = is_current && old.is_some_and(|old| changes_nothing(old, new, &before, &after));
     if before.spec.source.is_some_and(|source| source.git.is_some()) {
         warnings.push(format!("{} will no longer deploy new commits of its repository", ctx.name));
@@ -195,7 +205,8 @@ fn lacks(new: &ReleaseSpec, after: &App) -> Vec<String> {
     if new.default_env.compatibility.is_some() && after.spec.compatibility.is_none() {
         all.push(format!("{from} has the setting `compatibility`, but {to} does not"));
     }
-    if new.pull_secret.is_some() {
+    let mut pinned = new.resolved.values().filter_map(|resolved| resolved.pinned.as_ref());
+    if new.pull_secret.is_some() || pinned.any(|pinned| pinned.pull_secret.is_some()) {
         all.push(format!("{from} pulls the image with a registry login, so {to} needs its own login"));
     }
     all
@@ -207,7 +218,12 @@ fn process_changes(old: Option<&ReleaseSpec>, new: &ReleaseSpec, after: &App) ->
         match (ran.get(name), new.processes.get(name)) {
             (Some(was), Some(is)) => {
                 let path = |one: &Process| one.health_check.as_ref()?.path.clone();
+                let has_other_image = is.image.is_some() && old.is_some_and(|old| !has_same_image(old, new, name));
                 let parts = [
+                    ("image", was.image != is.image || has_other_image),
+                    ("environment", was.env != is.env),
+                    ("set of files", was.files != is.files),
+                    ("user", was.user != is.user),
                     ("command", was.command.iter().chain(&was.args).ne(is.command.iter().chain(&is.args))),
                     ("port", was.port != is.port),
                     ("health check", path(was) != path(is)),
@@ -217,6 +233,9 @@ fn process_changes(old: Option<&ReleaseSpec>, new: &ReleaseSpec, after: &App) ->
                 all.extend(changed.map(|(part, _)| format!("{name} gets a different {part}")));
             }
             (None, _) => all.push(format!("{name} is added")),
+            (Some(was), None) if was.image.is_some() => {
+                all.push(format!("{name} is kept with its own image, although {} does not run it", new.app));
+            }
             _ if after.spec.processes.contains_key(name) => {
                 all.push(format!("{name} is kept with its own command, although {} does not run it", new.app));
             }

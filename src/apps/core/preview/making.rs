@@ -122,6 +122,7 @@ impl Preview {
         if self.from_fork {
             (settings.env, settings.build.env) = Default::default();
             settings.config.values_mut().for_each(|variable| variable.from = None);
+            settings.processes.values_mut().for_each(|process| (process.env, process.files) = Default::default());
         }
         settings_file::apply(&settings, &mut app);
         // The paths of an uploaded archive say nothing of the repository.

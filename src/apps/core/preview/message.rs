@@ -9,6 +9,7 @@ use crate::config::Config;
 use crate::connection::{self, Notice, Progress};
 
 const REMOVED: &str = "any preview of this pull request was removed with its data.";
+const NOT_COPIED: &str = "\n\nVolumes are not copied, so they and the databases that run as processes started empty.";
 
 /// The comment on a pull request, and the status of its newest commit.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,6 +33,11 @@ fn progress(app: &App, commit: &str) -> Option<(Progress, Option<u32>)> {
         _ => Progress::Pending,
     };
     Some((state, status.latest_build))
+}
+
+/// Whether a process with its own image has a volume, as a database does that is no add-on.
+fn keeps_data_in_processes(app: &App) -> bool {
+    app.spec.processes.values().any(|process| process.image.is_some() && !process.volumes.is_empty())
 }
 
 /// The reason of an App's condition.
@@ -90,7 +96,8 @@ pub(super) fn of(
     let (text, notice) = match (request.state, state) {
         (PreviewState::Active, Progress::Success) => {
             let place = url.map(|url| format!(" at <{url}>")).unwrap_or_default();
-            (format!("{commit} is ready{place}.{link}"), Some(notice(Progress::Success, "The preview is ready")))
+            let empty = if app.is_some_and(keeps_data_in_processes) { NOT_COPIED } else { "" };
+            (format!("{commit} is ready{place}.{link}{empty}"), Some(notice(Progress::Success, "The preview is ready")))
         }
         (PreviewState::Active, _) if is_held => {
             let accept = format!("bko-install app rehearsals accept r{} -a {name}", seen.map_or(0, |it| it.number));

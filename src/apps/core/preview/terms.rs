@@ -5,7 +5,7 @@ use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::sizes;
-use crate::api::{Access, App, AppSpec, EdgeSettings, Process, VolumeRequest};
+use crate::api::{Access, App, AppSpec, EdgeSettings, Process, Site, VolumeRequest};
 
 /// The annotation, in JSON.
 const TERMS: &str = "shpyrd.io/preview-terms";
@@ -61,9 +61,16 @@ pub fn confine(settings: &mut AppSpec, present: Access) {
     for process in processes.values_mut() {
         #[rustfmt::skip]
         let Process {
-            replicas, autoscale, volumes: mounts, command: _, args: _, port: _, protocol: _, size: _, resources: _,
+            replicas, autoscale, volumes: mounts, sites, public_ports,
+            command: _, args: _, port: _, protocol: _, size: _, resources: _,
             health_check: _, schedule: _, time_zone: _, timeout: _, stop_timeout: _, sleep: _,
+            image: _, env: _, user: _, working_dir: _, files: _, shared_memory: _, host_names: _, after: _, once: _,
         } = process;
+        public_ports.clear();
+        for Site { domains, access, port: _, protocol: _ } in sites.values_mut() {
+            domains.clear();
+            *access = access.filter(|wanted| present.is_more_open_than(*wanted));
+        }
         (*replicas, *autoscale) = (replicas.map(|count| count.min(1)), None);
         for mount in mounts.iter() {
             let fresh = || VolumeRequest { size: sizes::disk(None), ..VolumeRequest::default() };

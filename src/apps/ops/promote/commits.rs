@@ -100,7 +100,9 @@ fn released(releases: &[Release], old: Option<&ReleaseSpec>, mut next: u32) -> C
         if spec.number > next || (spec.number < next && !was_live) {
             continue;
         }
-        if old.is_some_and(|old| digest(old) == digest(spec) || (hash(old).is_some() && hash(old) == hash(spec))) {
+        if old.is_some_and(|old| {
+            digest(old.app_image()) == digest(spec.app_image()) || (hash(old).is_some() && hash(old) == hash(spec))
+        }) {
             is_forward = Some(true);
             break;
         }
@@ -108,7 +110,7 @@ fn released(releases: &[Release], old: Option<&ReleaseSpec>, mut next: u32) -> C
         if let Some(goal) = spec.rollback_to {
             next = goal;
         }
-        let id = spec.revision.as_deref().unwrap_or_else(|| digest(spec).trim_start_matches("sha256:"));
+        let id = spec.revision.as_deref().unwrap_or_else(|| digest(spec.app_image()).trim_start_matches("sha256:"));
         let told = |text: &Option<String>| text.clone().filter(|_| spec.reason == Reason::Deploy).unwrap_or_default();
         let commit = match release.commit() {
             Some(recorded) => Commit::new(id, &recorded.subject, &recorded.author),

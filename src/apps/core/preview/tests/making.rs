@@ -99,3 +99,15 @@ fn it_gets_the_config_vars_of_previews_and_keeps_its_own_and_a_fork_gets_only_pl
     let next = give(&[("A", "2"), ("B", "2")], false, Some(&live)).unwrap();
     assert_eq!(next.data, secret("", &[("A", "2"), ("B", "own"), ("D", "own"), ("PLAIN", "p")]).data);
 }
+
+#[test]
+fn a_stack_keeps_its_processes_but_gets_no_public_port_no_domain_and_no_open_site() {
+    let kept = json!({"image": "hub.example/db:1", "env": {"A": "b"}, "files": [{"path": "/c", "content": "x"}]});
+    let (mut process, mut want) = (kept.clone(), kept);
+    process["sites"] = json!({"admin": {"port": 81, "access": "public", "domains": ["admin.example"]}});
+    (process["publicPorts"], want["sites"]) = (json!([{"port": 5000}]), json!({"admin": {"port": 81}}));
+    let parent = shop(json!({"processes": {"db": process}}));
+    let of = |from_fork| json!(preview(&parent, from_fork).app(&parent, &Default::default()).spec.processes["db"]);
+    assert_eq!(of(false), want);
+    assert_eq!(of(true), json!({"image": "hub.example/db:1", "sites": want["sites"]}));
+}

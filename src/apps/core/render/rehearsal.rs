@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::process::{self, Pace};
 use super::{awaited, own_settings};
-use crate::api::{App, Release};
+use crate::api::{App, Process, Release, ReleaseSpec};
 use crate::config::Config;
 use crate::validate::RELEASE;
 
@@ -17,12 +17,23 @@ pub fn policy(app: &str) -> String {
     format!("{app}-rehearsal")
 }
 
-/// The process types of a release that the App wants to run all the time.
+/// The process types of a stack that a rehearsal does not start. They need other processes, of which a
+/// rehearsal has no copies, or their files name the real add-ons.
+#[doc(hidden)]
+pub fn left_out(release: &ReleaseSpec) -> Vec<&str> {
+    let needs_stack = |one: &Process| one.image.is_some() || one.once || !one.after.is_empty();
+    let all = release.processes.iter().filter(|(name, one)| *name != RELEASE && one.schedule.is_none());
+    let left_out = all.filter(|(_, one)| needs_stack(one) || one.files.iter().any(|file| file.expand));
+    left_out.map(|(name, _)| name.as_str()).collect()
+}
+
+/// The process types of a release that the App wants to run all the time, and that a rehearsal starts.
 pub fn lasting<'a>(app: &App, release: &'a Release) -> Vec<&'a str> {
     let scales = |name: &str| app.spec.processes.get(name).is_some_and(|settings| settings.autoscale.is_some());
     let services = release.spec.processes.iter().filter(|(name, one)| *name != RELEASE && one.schedule.is_none());
     let wanted = services.filter(|(name, one)| scales(name) || process::instances(app, name, one) > 0);
-    wanted.map(|(name, _)| name.as_str()).collect()
+    let left_out = left_out(&release.spec);
+    wanted.map(|(name, _)| name.as_str()).filter(|name| !left_out.contains(name)).collect()
 }
 
 /// The pod of the release command, if the release has one.

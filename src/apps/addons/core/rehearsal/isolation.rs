@@ -9,7 +9,9 @@ use std::net::SocketAddr;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_core::project;
 use bko_apps_core::render::rehearsal::policy;
+use bko_apps_core::validate::WEB;
 use bko_workload::fields::MetadataExt as _;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -73,7 +75,7 @@ fn may_select(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bo
 }
 
 /// The addresses that no pod may reach, with descriptions: a test port beside each database's copy, the real add-ons,
-/// and the cluster's DNS. All are inside the cluster.
+/// the live processes of a stack, and the cluster's DNS. All are inside the cluster.
 pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(String, SocketAddr)> {
     let services = || planner.observed.services.iter();
     let named = |namespace: &str, name: &str| {
@@ -93,6 +95,13 @@ pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(Stri
             AddonKind::ObjectBucket => address(named(NAMESPACE, "garage"), 3900),
         };
         all.extend(real.map(|real| (format!("the real {} {name}", DataKind::from(kind).row().noun), real)));
+    }
+    // A host name of a stack needs the cluster's DNS, which is tried below. These addresses need none.
+    for (name, process) in planner.live.iter().flat_map(|live| &live.spec.processes) {
+        let service = named(planner.namespace(), &project::workload(&planner.rehearsal.spec.app, name));
+        let port = process.port.filter(|_| process.image.is_some()).and_then(|port| u16::try_from(port).ok());
+        let port = port.map(|port| if name == WEB { 80 } else { port });
+        all.extend(port.and_then(|port| address(service, port)).map(|real| (format!("the live process {name}"), real)));
     }
     let resolvers = services().filter(|one| one.metadata.namespace() == "kube-system");
     all.extend(resolvers.filter_map(|one| Some(("the cluster's DNS".to_owned(), address(Some(one), 53)?))));

@@ -2,19 +2,23 @@
 //!
 //! In: a Rehearsal. Out: phrases that follow the heading "Not checked". IO: none.
 
-use bko_apps_core::api::{DatabaseFindings, Rehearsal, RehearsalPhase, RehearsalReport};
+use std::collections::BTreeSet;
+
+use bko_apps_core::api::{DatabaseFindings, Rehearsal, RehearsalPhase, RehearsalReport, ReleaseSpec};
+use bko_apps_core::render::rehearsal::left_out;
 
 use super::{format_count, line};
 
 /// How many tables of a database are named as not fully compared.
 const MAX_TABLES: usize = 5;
 
-/// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim.
+/// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim, but what it lacks of a stack
+/// may explain its failure.
 pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<String> {
+    let mut gaps = of_stack(&rehearsal.spec.candidate);
     if !matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
-        return Vec::new();
+        return if rehearsal.phase() == RehearsalPhase::Failed { gaps } else { Vec::new() };
     }
-    let mut gaps = Vec::new();
     if report.migration.is_none() {
         gaps.push("Changes to the data, because the release has no release command.".to_owned());
     }
@@ -39,6 +43,23 @@ pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<Strin
         );
     }
     gaps.push("Rows written after the backup, and waits for locks under real traffic.".to_owned());
+    gaps.iter().map(|gap| line(gap)).collect()
+}
+
+/// What a rehearsal neither starts nor copies of a stack.
+fn of_stack(release: &ReleaseSpec) -> Vec<String> {
+    let processes = left_out(release);
+    if processes.is_empty() {
+        return Vec::new();
+    }
+    let names = processes.join(", ");
+    let mut gaps = vec![format!("The processes {names}, which were not started. Their host names led nowhere.")];
+    let mounts = release.processes.values().flat_map(|process| &process.volumes);
+    let volumes = BTreeSet::from_iter(mounts.map(|mount| mount.name.as_str()));
+    if !volumes.is_empty() {
+        let names = Vec::from_iter(volumes).join(", ");
+        gaps.push(format!("The volumes {names}, and any database that a process keeps there. They were not copied."));
+    }
     gaps.iter().map(|gap| line(gap)).collect()
 }
 
@@ -69,4 +90,25 @@ fn uncompared(database: &str, found: &DatabaseFindings) -> Vec<String> {
         gaps.push(format!("Values outside the samples of any large tables in {database} that are not listed."));
     }
     gaps
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_stack_is_told_what_was_neither_started_nor_copied() {
+        let gaps = |processes: Value| {
+            of_stack(&ReleaseSpec { processes: bko_base::json::from_value(&processes).unwrap(), ..Default::default() })
+        };
+        let volumes = json!([{"name": "rows", "path": "/rows"}]);
+        assert!(gaps(json!({"web": {"volumes": volumes}})).is_empty());
+        let said = gaps(json!({"web": {}, "db": {"image": "db:1", "volumes": volumes}, "worker": {"after": ["db"]}}));
+        assert!(
+            said[0].starts_with("The processes db, worker,") && said[1].starts_with("The volumes rows,"),
+            "{said:?}"
+        );
+    }
 }

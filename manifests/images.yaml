@@ -25,6 +25,8 @@ cnpg:
   "16": ghcr.io/cloudnative-pg/postgresql:16.16-standard-trixie
   "17": ghcr.io/cloudnative-pg/postgresql:17.12-standard-trixie
   "18": ghcr.io/cloudnative-pg/postgresql:18.7-standard-trixie
+mariadb:
+  "11.8": docker.io/library/mariadb:11.8.9-noble
 valkey:
   "8": docker.io/valkey/valkey:8.1.12
   "9": docker.io/valkey/valkey:9.1.4

@@ -142,6 +142,11 @@ values:
     items: image
     default: $images.cnpg
     description: Images of PostgreSQL by major version, for databases that CloudNativePG runs
+  apps.addons.images.mariadb:
+    type: map
+    items: image
+    default: $images.mariadb
+    description: Images of MariaDB by release series, with sh and its programs on their PATH, and a user 999
   apps.addons.images.valkey:
     type: map
     items: image

@@ -22,9 +22,11 @@ rules:
   - {apiGroups: [shpyrd.io], resources: [postgres], verbs: [get, list, watch, create, update, patch]}
   - {apiGroups: [shpyrd.io], resources: [redis], verbs: [get, list, watch, create, update, patch]}
   - {apiGroups: [shpyrd.io], resources: [objectbuckets], verbs: [get, list, watch, create, update, patch]}
+  - {apiGroups: [shpyrd.io], resources: [mariadbs], verbs: [get, list, watch, create, update, patch]}
   - {apiGroups: [shpyrd.io], resources: [postgres/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [redis/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [objectbuckets/status], verbs: [update]}
+  - {apiGroups: [shpyrd.io], resources: [mariadbs/status], verbs: [update]}
   - {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list, watch]}
   - {apiGroups: [batch], resources: [jobs], verbs: [list, watch]}

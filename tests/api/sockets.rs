@@ -115,7 +115,7 @@ async fn wrong_starts_are_told(client: &Client) -> Result<()> {
         ("run", json!({"start": {"command": ["a".repeat(140_000)]}}), "TooLarge", "131072 bytes"),
         ("shell", json!({"start": {"instance": "../../app-matrix/pods/web"}}), "Failed", "web\" is not running"),
         ("resources/ObjectBucket/files/tunnel", json!({"start": {}}), "NotFound", "has no server"),
-        ("resources/Redis/cache/export", json!({"start": {}}), "NotFound", "only Postgres add-ons"),
+        ("resources/Redis/cache/export", json!({"start": {}}), "NotFound", "add-ons have dumps"),
     ] {
         let socket = Socket::open(client, &format!("/api/projects/sockets/{path}"), first).await?;
         socket.fails(reason, words).await.context(path)?;

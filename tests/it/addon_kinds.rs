@@ -1,15 +1,22 @@
 //! The places that name each kind of add-on, and that its row in `src/apps/core/data_kind.rs` cannot generate.
 
-use bko_apps_addons_core::restic;
+use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::{kinds, project};
 
 use crate::reference::is_current;
 
+/// Whether a rehearsal starts a temporary server for this kind. It refuses a release that is bound to any other.
+fn is_rehearsed(kind: AddonKind) -> bool {
+    kind != AddonKind::MariaDb
+}
+
 /// Each file, and what it must hold.
 fn places(kind: AddonKind) -> Vec<(&'static str, String)> {
     let (name, plural, verb, prefix) = (kind.name(), kind.plural(), kind.verb(), kind.prefix());
+    // The Rust type, and the variant of the enums.
+    let type_name = format!("{kind:?}");
     let mut places = vec![
         ("manifests/apps-crd/crds.yaml", format!("name: \"{plural}.shpyrd.io\"")),
         ("manifests/apps/rbac.yaml", format!("resources: [{plural}]")),
@@ -18,24 +25,26 @@ fn places(kind: AddonKind) -> Vec<(&'static str, String)> {
         ("manifests/console-policy/policy.yaml.j2", format!("'shpyrd.io/{plural}': ['get', 'list', 'watch',")),
         ("manifests/console-policy/policy.yaml.j2", format!("'shpyrd.io/{plural}': ['get', 'list', 'create',")),
         ("manifests/console-policy/policy.yaml.j2", format!("'{plural}',")),
-        ("src/apps/addons/term.rs", format!("serve::<{name}>")),
+        ("src/apps/addons/term.rs", format!("serve::<{type_name}>")),
         ("manifests/console/rbac.yaml.j2", format!("'{plural}'")),
-        ("src/apps/ops/safety.rs", format!("<{name}>")),
+        ("src/apps/ops/safety.rs", format!("<{type_name}>")),
         ("src/apps/pages/resource-new.html", format!("kind == \"{name}\"")),
         ("src/apps/api/wire/addons.rs", format!("`{prefix}`")),
         ("src/apps/core/api/app.rs", format!("`{name}`")),
         ("docs/apps/addons.md", format!("| `{name}` | `{prefix}_")),
         ("docs/reference/cli.md", format!("app {verb} create")),
-        ("src/apps/notify/world.rs", format!("faults::addon(AddonKind::{name},")),
-        ("src/apps/backup/inventory.rs", format!("=> DataKind::{name},")),
+        ("src/apps/notify/world.rs", format!("faults::addon(AddonKind::{type_name},")),
+        ("src/apps/backup/inventory.rs", format!("=> DataKind::{type_name},")),
     ];
     match DataKind::from(kind).row().backup_method {
-        BackupMethod::Restic => places.push(("src/apps/addons/volume_backups.rs", format!("serve::<{name}>"))),
-        BackupMethod::Dump => places.extend([
-            ("src/apps/core/reconcile/rehearsals.rs", format!("AddonKind::{name}")),
-            ("src/apps/core/rehearsal_request.rs", format!("AddonKind::{name}")),
-            ("src/apps/install/addons.rs", format!("AddonKind::{name}")),
-        ]),
+        BackupMethod::Restic => places.push(("src/apps/addons/volume_backups.rs", format!("serve::<{type_name}>"))),
+        BackupMethod::Dump => places.push(("src/apps/install/addons.rs", format!("AddonKind::{type_name}"))),
+    }
+    if kind.is_database() && is_rehearsed(kind) {
+        places.extend([
+            ("src/apps/core/reconcile/rehearsals.rs", format!("AddonKind::{type_name}")),
+            ("src/apps/core/rehearsal_request.rs", format!("AddonKind::{type_name}")),
+        ]);
     }
     if kind.has_server() {
         let server = kind.container();
@@ -55,6 +64,7 @@ fn deletion_places(kind: AddonKind) -> Vec<(&'static str, String)> {
     // The file with the kind's plan, and the call by which a deleted add-on waits for a final backup, if it gets one.
     let (plan, final_backup) = match kind {
         AddonKind::Postgres => ("src/apps/addons/core/postgres.rs", Some("backups::let_go(")),
+        AddonKind::MariaDb => ("src/apps/addons/core/mariadb.rs", Some("backups::let_go(")),
         AddonKind::Redis => ("src/apps/addons/core/redis.rs", None),
         AddonKind::ObjectBucket => ("src/apps/addons/bucket.rs", None),
     };
@@ -66,7 +76,7 @@ fn deletion_places(kind: AddonKind) -> Vec<(&'static str, String)> {
 fn preview_place(kind: DataKind) -> Option<(&'static str, String)> {
     match kind {
         DataKind::Postgres => Some(("src/apps/core/preview/data.rs", format!("AddonKind::{kind}.name()"))),
-        DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => None,
+        DataKind::MariaDb | DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => None,
     }
 }
 
@@ -74,6 +84,7 @@ fn preview_place(kind: DataKind) -> Option<(&'static str, String)> {
 fn report_places(kind: DataKind) -> [(&'static str, String); 2] {
     let (notification, line) = match kind {
         DataKind::Postgres => ("faults::dumps(".to_owned(), ".database(database)".to_owned()),
+        DataKind::MariaDb => ("faults::dumps_of(AddonKind::MariaDb".to_owned(), ".mariadb(database)".to_owned()),
         DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => (
             format!("faults::data(({:?}, {:?}),", kind.row().noun, kind.verb()),
             format!("(DataKind::{kind}, BackupSource::from("),
@@ -108,13 +119,13 @@ fn the_table_lists_every_kind_whose_spec_has_a_recovery() {
 #[test]
 fn every_kind_has_its_own_folder_in_the_backup_location() {
     let in_restic = restic::Kind::ALL.map(DataKind::from);
+    let mut folders = std::collections::BTreeSet::new();
     for kind in DataKind::ALL {
         match kind.row().backup_method {
             BackupMethod::Restic => assert!(in_restic.contains(&kind), "restic::Kind::ALL lacks {kind}"),
-            BackupMethod::Dump => assert_eq!(
-                kind,
-                DataKind::Postgres,
-                "dump::folder takes no kind, so a {kind} would share the dumps of a Postgres of the same name"
+            BackupMethod::Dump => assert!(
+                folders.insert(dump::folder_of(kind.addon().unwrap(), "app-shop", b"seed", "db")),
+                "a {kind} would share the dumps of another database of the same name"
             ),
         }
     }
@@ -122,7 +133,7 @@ fn every_kind_has_its_own_folder_in_the_backup_location() {
 
 #[test]
 fn a_rehearsal_may_reach_the_port_of_every_server() {
-    for endpoint in AddonKind::ALL.into_iter().filter_map(AddonKind::endpoint) {
+    for endpoint in AddonKind::ALL.into_iter().filter(|kind| is_rehearsed(*kind)).filter_map(AddonKind::endpoint) {
         assert!(bko_apps_core::render::rehearsal::PORTS.contains(&endpoint.port), "{endpoint:?}");
     }
 }
@@ -176,5 +187,5 @@ fn the_writer_knows_every_kind_that_the_roles_let_the_controller_write() {
 #[test]
 fn only_a_store_gets_more_than_its_defaults_from_a_deploy() {
     let specs = AddonKind::ALL.map(AddonKind::default_spec);
-    assert_eq!(serde_json::json!(specs), serde_json::json!([{}, {"persistent": true}, {}]));
+    assert_eq!(serde_json::json!(specs), serde_json::json!([{}, {"persistent": true}, {}, {}]));
 }

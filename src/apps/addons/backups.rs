@@ -4,7 +4,7 @@
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_addons_core::pass::{Plan, Write};
 use bko_apps_addons_core::postgres::{self, DATABASE, Jobs, LOG_OF, ROLE, Streamers};
-use bko_apps_core::api::{Postgres, RESTORED};
+use bko_apps_core::api::{MariaDb, Postgres, RESTORED};
 use bko_apps_core::bindings::AddonKind;
 use bko_base::condition;
 use bko_base::object::Live;
@@ -165,8 +165,13 @@ impl Metrics {
     /// Follows the databases until it is dropped.
     pub(crate) async fn follow(self, server: &Server) {
         let (databases, _shown) = (Cache::<Postgres>::new(Source::of::<Postgres>()), Shown(self.clone()));
+        let (mariadbs, data) = (Cache::<MariaDb>::new(Source::of::<MariaDb>()), self.data.clone());
+        mariadbs.on_change(move |old, new| new.or(old).iter().for_each(|it| data.show_mariadb(it, new.is_some())));
         databases.on_change(move |old, new| new.or(old).iter().for_each(|it| self.show(&it.metadata, new)));
-        databases.watch(&server.client, None).for_each(async |_| ()).await;
+        futures::join!(
+            databases.watch(&server.client, None).for_each(async |_| ()),
+            mariadbs.watch(&server.client, None).for_each(async |_| ()),
+        );
     }
 
     fn all(&self) -> [&Gauges; 5] {

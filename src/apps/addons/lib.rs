@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `term` | the watches, and a queue for each kind |
 //! | `context`, `pass`, `observe`, `write` | what passes share; one pass of any kind, its reads and its writes |
-//! | `postgres`, `redis`, `bucket` | what each kind adds to a pass |
+//! | `postgres`, `mariadb`, `redis`, `bucket` | what each kind adds to a pass |
 //! | `bucket_route` | the edge's route to the buckets that serve browsers |
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
 //! | `volume_backups` | the loop that backs up and fills volumes, key-value stores and buckets |
@@ -25,6 +25,7 @@ mod context;
 mod copies;
 mod listing;
 mod location;
+mod mariadb;
 mod observe;
 mod pass;
 mod postgres;

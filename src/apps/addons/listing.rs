@@ -6,7 +6,7 @@ use std::time::Duration;
 use bko_apps_addons_core::dump::listing::{KEY, Listing, REQUEST, SECRET};
 use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
 use bko_apps_addons_core::names::MANAGED_BY;
-use bko_apps_core::api::{App, DatabaseBackup, Postgres, label};
+use bko_apps_core::api::{App, DatabaseBackup, MariaDb, Postgres, label};
 use bko_base::error::one_line;
 use bko_base::printable;
 use bko_base::write::Write;
@@ -45,8 +45,19 @@ pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
             own.add(project_of(&database.metadata));
         }
     });
+    let (mariadbs, own) = (Cache::<MariaDb>::new(Source::of::<MariaDb>()), queue.clone());
+    mariadbs.on_change(move |old, new| {
+        let last_dump = |it: &MariaDb| it.status.as_ref().and_then(|status| last_ended(&status.backups).cloned());
+        if let Some(database) = new.or(old).filter(|_| has_location && old.map(last_dump) != new.map(last_dump)) {
+            own.add(project_of(&database.metadata));
+        }
+    });
     let work = |project| pass(context.clone(), project).boxed();
-    futures::join!(databases.watch(&context.server.client, None).for_each(async |_| ()), queue.run(PASSES, &work));
+    futures::join!(
+        databases.watch(&context.server.client, None).for_each(async |_| ()),
+        mariadbs.watch(&context.server.client, None).for_each(async |_| ()),
+        queue.run(PASSES, &work),
+    );
 }
 
 fn request(app: &ObjectMeta) -> Option<&String> {

@@ -35,10 +35,10 @@ pub(crate) async fn dumps(context: &Context, namespace: &str, seed: &[u8]) -> Re
     let project = root.below(&dump::folder(namespace, seed, ""))?;
     let secret = dump::secret(&context.settings.key, namespace, seed);
     let all = async {
-        let databases = list(&project, &secret).await?;
+        let (databases, mariadbs) = list(&project, &secret).await?;
         let logs = logs(&root.below(&dump::log::folder(namespace, seed, ""))?, &secret).await?;
         let data = data::list(context, namespace, seed).await?;
-        Ok(Listing { databases, logs, data, ..Listing::default() })
+        Ok(Listing { databases, mariadbs, logs, data, ..Listing::default() })
     };
     let listed = tokio::time::timeout(LIST_TIMEOUT, all).await;
     listed.ok().with_context(|| format!("cannot list {project} within {} s", LIST_TIMEOUT.as_secs()))?
@@ -76,21 +76,27 @@ async fn open(context: &Context) -> Result<Place> {
     Ok(folder)
 }
 
-async fn list(project: &Place, secret: &str) -> Result<BTreeMap<String, Vec<DatabaseBackup>>> {
+type Dumps = BTreeMap<String, Vec<DatabaseBackup>>;
+
+/// The dumps of each Postgres, and those of each MariaDB.
+async fn list(project: &Place, secret: &str) -> Result<(Dumps, Dumps)> {
     let mut databases = project.places().await?;
-    databases.retain(|name| names::check(name).is_ok());
+    databases.retain(|name| names::check(name.strip_suffix(dump::MARIADB).unwrap_or(name)).is_ok());
     databases.truncate(MOST);
-    let (share, mut all) = (MOST / databases.len().max(1), BTreeMap::new());
+    let (share, mut postgres, mut mariadbs) = (MOST / databases.len().max(1), Dumps::new(), Dumps::new());
     for database in databases {
         let (place, mut dumps) = (project.below(&database)?, Vec::new());
         for backup in place.backups().await?.into_iter().take(share) {
             dumps.extend(describe(&place, backup, secret).await?);
         }
         if !dumps.is_empty() {
-            all.insert(database, dumps);
+            match database.strip_suffix(dump::MARIADB) {
+                Some(name) => mariadbs.insert(name.to_owned(), dumps),
+                None => postgres.insert(database, dumps),
+            };
         }
     }
-    Ok(all)
+    Ok((postgres, mariadbs))
 }
 
 async fn logs(project: &Place, secret: &str) -> Result<BTreeMap<String, Log>> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bko_apps_addons_core::names::{FINALIZER, MANAGED_BY};
-use bko_apps_core::api::{App, MANAGER, ObjectBucket, Postgres, Redis, label};
+use bko_apps_core::api::{App, MANAGER, MariaDb, ObjectBucket, Postgres, Redis, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::preview;
 use bko_apps_core::reconcile::Settings;
@@ -32,15 +32,21 @@ const PASSES: usize = 4;
 pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
     let requests = Requests::new(server.client.clone(), MANAGER);
     let context = Arc::new(Context { server: server.clone(), requests, settings, job_creation: Mutex::new(()) });
-    let [databases, stores, buckets] =
-        [Source::of::<Postgres>(), Source::of::<Redis>(), Source::of::<ObjectBucket>()].map(changes);
+    let [databases, stores, buckets, mariadbs] =
+        [Source::of::<Postgres>(), Source::of::<Redis>(), Source::of::<ObjectBucket>(), Source::of::<MariaDb>()]
+            .map(changes);
     let (around, data) = (Surroundings::new(), metrics.data.clone());
     let shared = Vec::from_iter(around.parts.iter().chain([&around.apps]));
-    let by_kind: [_; AddonKind::ALL.len()] =
-        [(AddonKind::Postgres, &databases), (AddonKind::Redis, &stores), (AddonKind::ObjectBucket, &buckets)];
+    let by_kind: [_; AddonKind::ALL.len()] = [
+        (AddonKind::Postgres, &databases),
+        (AddonKind::Redis, &stores),
+        (AddonKind::ObjectBucket, &buckets),
+        (AddonKind::MariaDb, &mariadbs),
+    ];
     let servers = Vec::from_iter(by_kind.into_iter().filter(|(kind, _)| kind.has_server()).map(|(_, cache)| cache));
     futures::join!(
         serve::<Postgres>(&context, &databases, &around),
+        serve::<MariaDb>(&context, &mariadbs, &around),
         serve::<Redis>(&context, &stores, &around),
         serve::<ObjectBucket>(&context, &buckets, &around),
         bucket_route::keep(&context, &buckets),

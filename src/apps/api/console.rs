@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bko_api::{Call, Caller, Host, Reason, Right, Running};
 use bko_api_client::Transport;
-use bko_apps_core::api::{App, MANAGER, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{App, MANAGER, MariaDb, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::{preview, project};
 use bko_base::clock::Clock;
@@ -74,6 +74,7 @@ struct WatchedData {
     volumes: Watched<Volume>,
     stores: Watched<Redis>,
     buckets: Watched<ObjectBucket>,
+    mariadbs: Watched<MariaDb>,
 }
 
 pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
@@ -85,8 +86,10 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let (volumes, watch_volumes) = Watched::start(&client, Cache::new(Source::of::<Volume>()));
     let (stores, watch_stores) = Watched::start(&client, Cache::new(Source::of::<Redis>()));
     let (buckets, watch_buckets) = Watched::start(&client, Cache::new(Source::of::<ObjectBucket>()));
-    let data = Box::new(WatchedData { databases, volumes, stores, buckets });
-    let watches = [watch_apps, watch_namespaces, watch_databases, watch_volumes, watch_stores, watch_buckets];
+    let (mariadbs, watch_mariadbs) = Watched::start(&client, Cache::new(Source::of::<MariaDb>()));
+    let data = Box::new(WatchedData { databases, volumes, stores, buckets, mariadbs });
+    let watches =
+        [watch_apps, watch_namespaces, watch_databases, watch_volumes, watch_stores, watch_buckets, watch_mariadbs];
     let lease = Box::new(Cache::new(Source { name: Some(MANAGER), ..Source::of::<Lease>() }));
     let watch_lease = lease.watch(&client, Some(NAMESPACE)).for_each(|_| future::ready(())).boxed();
     let work = future::join(future::join_all(watches), watch_lease).map(drop);
@@ -161,7 +164,8 @@ impl Console {
         let volumes = data.volumes.filled("volumes").await?.all();
         let stores = data.stores.filled("Redis add-ons").await?.all();
         let buckets = data.buckets.filled("buckets").await?.all();
-        Ok(Objects { apps, databases, volumes, stores, buckets })
+        let mariadbs = data.mariadbs.filled("MariaDB databases").await?.all();
+        Ok(Objects { apps, databases, volumes, stores, buckets, mariadbs })
     }
 
     /// Whether a controller keeps the statuses current.

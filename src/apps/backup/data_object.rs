@@ -6,7 +6,9 @@
 //! written back, because that would drop the other fields.
 
 use anyhow::Result;
+use bko_apps_addons_core::dump;
 use bko_apps_core::api::{DataBackups, DataRecovery};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use bko_backup_cluster::phrase::of_project;
 use bko_base::object::Live;
@@ -81,6 +83,11 @@ impl DataObject {
         of_project(&format!("{} {}", self.kind.row().archive_noun, self.name), project)
     }
 
+    /// The folder of a database's dumps.
+    pub(super) fn dump_folder(&self, namespace: &str, seed: &[u8]) -> String {
+        dump::folder_of(self.kind.addon().unwrap_or(AddonKind::Postgres), namespace, seed, &self.name)
+    }
+
     /// Whether this is a database that runs outside the cluster.
     pub(super) fn is_external(&self) -> bool {
         self.status.lasting.provider.as_deref() == Some("external")
@@ -90,7 +97,7 @@ impl DataObject {
     pub(super) fn is_cache(&self) -> bool {
         match self.kind {
             DataKind::Redis => !self.spec.persistent,
-            DataKind::Postgres | DataKind::Volume | DataKind::ObjectBucket => false,
+            DataKind::Postgres | DataKind::MariaDb | DataKind::Volume | DataKind::ObjectBucket => false,
         }
     }
 
@@ -105,6 +112,7 @@ impl DataObject {
         let has_backup = self.status.last_good_backup.is_some();
         match self.kind {
             DataKind::Postgres => self.status.lasting.provider.is_some() && !self.is_external(),
+            DataKind::MariaDb => self.status.lasting.version.is_some(),
             DataKind::Volume => has_backup || matches!(phase, Some("Bound" | "Failed")),
             DataKind::Redis | DataKind::ObjectBucket => has_backup || (phase.is_some() && !self.is_cache()),
         }
@@ -122,6 +130,7 @@ pub(super) mod tests {
     pub(in crate::backup) fn in_use(kind: DataKind) -> Value {
         let (spec, status) = match kind {
             DataKind::Postgres => (json!({}), json!({"phase": "Ready", "provider": "builtin"})),
+            DataKind::MariaDb => (json!({}), json!({"phase": "Ready", "version": "11.8"})),
             DataKind::Volume => (json!({"size": "1Gi"}), json!({"phase": "Bound"})),
             DataKind::Redis => (json!({"persistent": true}), json!({"phase": "Ready"})),
             DataKind::ObjectBucket => (json!({}), json!({"phase": "Ready"})),

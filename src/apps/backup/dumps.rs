@@ -34,8 +34,7 @@ fn databases(project: &ProjectState) -> impl Iterator<Item = &DataObject> {
 /// The folders with the dumps of a project's databases, which are the same in the location and in an archive.
 pub(super) fn folders(project: &ProjectState) -> impl Iterator<Item = String> {
     let namespace = project::namespace(&project.name);
-    databases(project)
-        .filter_map(move |database| Some(dump::folder(&namespace, project.seed.as_ref()?, &database.name)))
+    databases(project).filter_map(move |database| Some(database.dump_folder(&namespace, project.seed.as_ref()?)))
 }
 
 /// Finds the dumps for one archive.
@@ -88,7 +87,7 @@ impl<'a> Dumps<'a> {
                 (_, None) => all.missed.push(format!("{what}, which has no verified dump yet")),
                 (Err(why), _) => all.failed.push(format!("{what}, {why}")),
                 (Ok(Some(root)), Some(seed)) => {
-                    let folder = dump::folder(namespace, seed, name);
+                    let folder = database.dump_folder(namespace, seed);
                     let identity = Identity::from_hex(&dump::secret(self.key, namespace, seed))?;
                     let location = root.below(&folder)?;
                     match self.choose(&location, &identity).await {
@@ -219,9 +218,9 @@ impl Chosen {
 }
 
 /// The time of a database's verified dump, if the archive has one.
-pub(super) async fn archived_at(contents: &dyn Contents, project: &str, database: &str) -> Option<Timestamp> {
+pub(super) async fn archived_at(contents: &dyn Contents, project: &str, database: &DataObject) -> Option<Timestamp> {
     let seed = objects::seed(objects::of_project(contents.objects(), project))?;
-    let folder = dump::folder(&project::namespace(project), &seed, database);
+    let folder = database.dump_folder(&project::namespace(project), &seed);
     for held in contents.data().iter().filter(|held| held.name.starts_with(&folder)) {
         let Some(name) = held.name.strip_suffix(RECORD) else { continue };
         // The step that puts a dump back says why its record cannot be read.

@@ -23,6 +23,8 @@ pub(crate) struct Stored {
     /// `None` for a database.
     pub(super) storage: Option<restic::Kind>,
     pub(super) name: String,
+    /// Whether a database is a MariaDB, and not a Postgres.
+    pub(super) is_mariadb: bool,
 }
 
 /// When data was backed up, by the clock of the cluster that had it.
@@ -48,6 +50,7 @@ impl fmt::Display for Stored {
 impl Stored {
     pub(super) fn kind(&self) -> DataKind {
         match self.storage {
+            None if self.is_mariadb => DataKind::MariaDb,
             None => DataKind::Postgres,
             Some(restic::Kind::Volume) => DataKind::Volume,
             Some(restic::Kind::Redis) => DataKind::Redis,
@@ -59,6 +62,7 @@ impl Stored {
     pub(super) fn folder(&self) -> String {
         let (namespace, tag, name) = (project::namespace(&self.project), &self.tag, &self.name);
         match self.storage {
+            None if self.is_mariadb => format!("databases/{namespace}/{tag}/{name}{}/", dump::MARIADB),
             None => format!("databases/{namespace}/{tag}/{name}/"),
             Some(kind) => format!("volumes/{namespace}/{tag}/{}/{name}/", kind.word()),
         }
@@ -74,7 +78,7 @@ impl Stored {
     pub(crate) fn restore_command(&self) -> String {
         let Self { project, name, .. } = self;
         let target = match self.kind() {
-            DataKind::Postgres => name.clone(),
+            DataKind::Postgres | DataKind::MariaDb => name.clone(),
             DataKind::Volume => format!("{name}-restored --storage SIZE"),
             DataKind::Redis | DataKind::ObjectBucket => format!("{name}-restored"),
         };
@@ -117,7 +121,11 @@ pub(crate) async fn list(root: &Place, projects: &[String]) -> Result<BTreeSet<S
             for tag in names(root, &format!("{top}/{namespace}")).await? {
                 for &storage in kinds {
                     let folder = format!("{top}/{namespace}/{tag}/{}", storage.map_or("", restic::Kind::word));
-                    let stored = |name| Stored { project: project.clone(), tag: tag.clone(), storage, name };
+                    let stored = |folder: String| {
+                        let mariadb = folder.strip_suffix(dump::MARIADB).filter(|_| storage.is_none());
+                        let (name, is_mariadb) = (mariadb.unwrap_or(&folder).to_owned(), mariadb.is_some());
+                        Stored { project: project.clone(), tag: tag.clone(), storage, name, is_mariadb }
+                    };
                     all.extend(names(root, &folder).await?.into_iter().map(stored));
                 }
             }

@@ -47,7 +47,7 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
     for (project, object) in objects().filter(|_| restore.waits) {
         let Some(database) = DataObject::decode(object)?.filter(needs_dump) else { continue };
         let what = format!("the {}", database.describe(project));
-        let line = match dumps::archived_at(contents, project, &database.name).await {
+        let line = match dumps::archived_at(contents, project, &database).await {
             Some(created) => format!("restore {what}; the archive has its data {}", dumps::dated(created)),
             None => format!(
                 "restore {what} from its write-ahead log or a later dump, because the archive has no verified \

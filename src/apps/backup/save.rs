@@ -141,7 +141,12 @@ async fn read(installation: &Installation) -> Result<BTreeMap<String, Vec<Value>
     let addons = AddonKind::ALL.map(AddonKind::plural);
     for plural in [&["apps", "builds", "releases", DataKind::Volume.row().plural][..], &addons, &["logdrains"]].concat()
     {
-        objects.extend(api::list(client, &format!("/apis/{API_VERSION}/{plural}")).await?);
+        let path = format!("/apis/{API_VERSION}/{plural}");
+        // An installation that is about to be upgraded may not serve this kind yet.
+        if plural == AddonKind::MariaDb.plural() && api::get(client, &format!("{path}?limit=1")).await?.is_none() {
+            continue;
+        }
+        objects.extend(api::list(client, &path).await?);
     }
     for binding in api::list(client, "/apis/rbac.authorization.k8s.io/v1/rolebindings").await? {
         let role = decode::<RoleBinding>(&binding)?.role_ref;

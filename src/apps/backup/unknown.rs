@@ -50,7 +50,8 @@ impl Unknown {
         commands.push(if !self.has_key {
             format!("`bko-install cluster recover import {project} --tag {tag} --identity FILE`")
         } else if self.has_object && self.data.storage.is_none() {
-            format!("`bko-install app pg restore {name} --as {restored} --to {:.0} --app {project}`", self.until)
+            let verb = self.data.kind().verb();
+            format!("`bko-install app {verb} restore {name} --as {restored} --to {:.0} --app {project}`", self.until)
         } else {
             format!("`{}`", self.data.restore_command())
         });

@@ -4,6 +4,7 @@ pub(super) mod bucket;
 mod disagreement;
 mod export;
 mod import;
+pub(super) mod mariadb;
 pub(super) mod postgres;
 pub(super) mod redis;
 pub(super) mod shown;
@@ -88,7 +89,7 @@ pub(super) struct ClientArgs {
 pub(super) struct BindingArgs {
     /// The name of a database, Redis or bucket in the project
     name: String,
-    /// postgres, redis or bucket, if several add-ons have that name
+    /// postgres, mariadb, redis or bucket, if several add-ons have that name
     #[arg(long)]
     kind: Option<AddonKind>,
     #[command(flatten)]

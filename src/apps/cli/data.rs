@@ -173,7 +173,7 @@ impl RestoreArgs {
         let data = app.until_restored(kind, &new, wait.timeout).await?;
         let switch = match kind {
             DataKind::Volume => format!("mount {new} in place of {name} in shpyrd.yaml, and deploy"),
-            DataKind::Postgres | DataKind::Redis | DataKind::ObjectBucket => {
+            DataKind::Postgres | DataKind::MariaDb | DataKind::Redis | DataKind::ObjectBucket => {
                 format!("run `bko-install app attach {new} --replace {name}`")
             }
         };

@@ -143,7 +143,9 @@ async fn source_names(app: &Backend) -> Outcome<BTreeSet<String>> {
     names.extend(app.info().await?.status.processes.into_keys());
     let addons = app.addons().await?.into_iter();
     names.extend(
-        addons.filter(|addon| matches!(addon.kind, AddonKind::Postgres | AddonKind::Redis)).map(|addon| addon.name),
+        addons
+            .filter(|addon| matches!(addon.kind, AddonKind::Postgres | AddonKind::MariaDb | AddonKind::Redis))
+            .map(|addon| addon.name),
     );
     Ok(names)
 }

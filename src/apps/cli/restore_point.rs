@@ -1,7 +1,5 @@
 //! `app rollback --data-before` and `app rollback --images`. Shell.
 
-use bko_apps_core::bindings::AddonKind::Postgres;
-
 use super::addons::shown;
 use super::follow::ChangeArgs;
 use super::session::Cli;
@@ -18,7 +16,7 @@ pub(super) async fn run(cli: &Cli, number: u32, change: &ChangeArgs) -> Outcome 
     // A copy may differ from what was asked for, such as after a gap in the log. The rollback stands without this.
     let all = app.addons().await.unwrap_or_default();
     let mark = format!("-before-v{number}");
-    for copy in all.iter().filter(|one| one.kind == Postgres && one.attached && one.name.contains(&mark)) {
+    for copy in all.iter().filter(|one| one.kind.is_database() && one.attached && one.name.contains(&mark)) {
         shown::origin(copy).iter().for_each(|origin| cli.say(&format!("Restored {}: {origin}", copy.name)));
     }
     Ok(())

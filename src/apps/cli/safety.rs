@@ -65,7 +65,10 @@ pub(super) async fn health(cluster: &Cluster, rendered: &Rendered) -> Vec<Findin
 
 fn judge(all: &[Piece]) -> Option<Finding> {
     // The check `dumps` has the backups of databases.
-    let counts = |one: &&Piece| one.kind != DataKind::Postgres.name() || one.state == State::Missing;
+    let counts = |one: &&Piece| {
+        ![DataKind::Postgres, DataKind::MariaDb].iter().any(|kind| one.kind == kind.name())
+            || one.state == State::Missing
+    };
     let with = |states: &[State]| Vec::from_iter(all.iter().filter(counts).filter(|one| states.contains(&one.state)));
     let bad = with(&[State::Failed, State::Overdue, State::Missing]);
     let Some(first) = bad.first() else {

@@ -14,7 +14,7 @@ const TOPICS: [(&str, &[&str]); 8] = [
     ("Git", &["connect", "disconnect", "previews", "credentials"]),
     ("Process", &["config", "scale", "resize", "restart", "run", "schedules"]),
     ("Troubleshooting", &["ps", "logs", "metrics", "shell", "drains"]),
-    ("Data", &["pg", "redis", "bucket", "volumes", "attach", "detach", "backups", "tunnel"]),
+    ("Data", &["pg", "mariadb", "redis", "bucket", "volumes", "attach", "detach", "backups", "tunnel"]),
     ("Networking", &["domains", "access", "exposure", "maintenance"]),
     ("Administration", &["quota", "allow-root", "grant-port", "revoke-port", "registry"]),
 ];

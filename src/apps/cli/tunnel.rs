@@ -23,10 +23,10 @@ use crate::ops::{Outcome, failed};
 pub(super) struct TunnelArgs {
     /// The name of a database or Redis add-on in the project
     name: String,
-    /// postgres or redis, if both have that name
+    /// postgres, mariadb or redis, if several add-ons have that name
     #[arg(long)]
     kind: Option<AddonKind>,
-    /// The local port on 127.0.0.1. 0 picks a free port [default: 15432 or 16379 if that is free, or else any]
+    /// The local port on 127.0.0.1. 0 picks a free port [default: 15432, 13306 or 16379 if that is free, or else any]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
 }

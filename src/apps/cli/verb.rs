@@ -216,6 +216,9 @@ pub(super) enum Verb {
         "app pg create db --storage 10Gi -a shop  # Create a database; `app attach db` attaches it to the app",
     ])]
     Pg(addons::postgres::PostgresVerb),
+    /// Create, use, back up and restore MariaDB databases
+    #[command(subcommand)]
+    Mariadb(addons::mariadb::MariaDbVerb),
     /// Create, use, back up and restore Valkey or Redis servers
     #[command(subcommand)]
     Redis(addons::redis::RedisVerb),
@@ -329,6 +332,7 @@ impl Verb {
             Self::Backups { all } => return safety::run(cli, all).await,
             Self::Volumes(verb) => return volumes::run(cli, verb).await,
             Self::Pg(verb) => return verb.run(cli).await,
+            Self::Mariadb(verb) => return verb.run(cli).await,
             Self::Redis(verb) => return verb.run(cli).await,
             Self::Bucket(verb) => verb.run(cli).await,
             Self::Tunnel(args) => tunnel::run(cli, args).await,

@@ -14,6 +14,7 @@ mod drain;
 mod edge;
 pub(crate) mod exit;
 mod image;
+mod mariadb;
 mod preview;
 mod process;
 mod rehearsal;
@@ -36,6 +37,7 @@ pub use drain::*;
 pub use edge::*;
 pub use exit::*;
 pub use image::*;
+pub use mariadb::*;
 pub use preview::*;
 pub use process::*;
 pub use rehearsal::*;
@@ -84,6 +86,8 @@ pub mod label {
     pub const VOLUME: &str = "shpyrd.io/volume";
     /// On what a Postgres is made of: its name.
     pub const POSTGRES: &str = "shpyrd.io/postgres";
+    /// On what a MariaDB is made of: its name.
+    pub const MARIADB: &str = "shpyrd.io/mariadb";
     /// On what a Redis is made of: its name.
     pub const REDIS: &str = "shpyrd.io/redis";
     /// On what an ObjectBucket is made of: its name.
@@ -197,6 +201,7 @@ pub fn instantiate_kinds() {
     bko_base::json::instantiate::<App>();
     bko_base::json::instantiate::<Build>();
     bko_base::json::instantiate::<LogDrain>();
+    bko_base::json::instantiate::<MariaDb>();
     bko_base::json::instantiate::<ObjectBucket>();
     bko_base::json::instantiate::<Postgres>();
     bko_base::json::instantiate::<Redis>();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::api::{AddonStatus, Binding};
-use crate::data_kind::DataKind;
+use crate::data_kind::{BackupMethod, DataKind};
 
 /// The key in the Secret of a bucket for browsers, and what follows the prefix in its variable. It lacks `_URL`, which
 /// would make it the variable of a bucket with the prefix `BUCKET_PUBLIC`.
@@ -22,7 +22,7 @@ pub const PUBLIC_VARS: &str = "shpyrd.io/public-vars";
 /// Bindings of one app.
 const MOST: usize = 32;
 const LONGEST_PREFIX: usize = 31;
-const WANT_KIND: &str = "expected Postgres, Redis or ObjectBucket";
+const WANT_KIND: &str = "expected Postgres, MariaDB, Redis or ObjectBucket";
 
 /// A kind of add-on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
@@ -33,6 +33,9 @@ pub enum AddonKind {
     Redis,
     /// A bucket.
     ObjectBucket,
+    /// A MariaDB database.
+    #[serde(rename = "MariaDB")]
+    MariaDb,
 }
 
 /// What a binding needs to know of an add-on of any kind.
@@ -63,7 +66,7 @@ impl TryFrom<Value> for Addon {
 
 impl AddonKind {
     /// All of them.
-    pub const ALL: [Self; 3] = [Self::Postgres, Self::Redis, Self::ObjectBucket];
+    pub const ALL: [Self; 4] = [Self::Postgres, Self::Redis, Self::ObjectBucket, Self::MariaDb];
 
     /// As objects and bindings have it.
     pub fn name(self) -> &'static str {
@@ -78,6 +81,11 @@ impl AddonKind {
     /// Whether it runs in its project, with a pod and a claim.
     pub fn has_server(self) -> bool {
         self.endpoint().is_some()
+    }
+
+    /// Whether it is an SQL database, which is backed up by dumps.
+    pub fn is_database(self) -> bool {
+        self.row().data.backup_method == BackupMethod::Dump
     }
 
     /// The spec of one that a deploy makes, because it binds one that does not exist.

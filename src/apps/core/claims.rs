@@ -17,10 +17,11 @@ use crate::project;
 pub const STOPPED_FOR_DISK: &str = "StoppedForDisk";
 
 /// The labels that name the owner of a claim or a pod.
-pub const OWNER_LABELS: [(&str, DataKind); 4] = [
+pub const OWNER_LABELS: [(&str, DataKind); 5] = [
     (label::VOLUME, DataKind::Volume),
     (label::POSTGRES, DataKind::Postgres),
     ("cnpg.io/cluster", DataKind::Postgres),
+    (label::MARIADB, DataKind::MariaDb),
     (label::REDIS, DataKind::Redis),
 ];
 
@@ -52,7 +53,7 @@ pub fn owner_by_name(claim: &str) -> Option<(DataKind, &str)> {
 /// The command with which a person can reduce the data of a volume or an add-on.
 pub fn cleanup_command(app: &str, kind: DataKind, name: &str) -> String {
     let action = match kind {
-        DataKind::Volume => "shell",
+        DataKind::Volume | DataKind::MariaDb => "shell",
         DataKind::Postgres => "psql",
         DataKind::Redis => "cli",
         DataKind::ObjectBucket => {

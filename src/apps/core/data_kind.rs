@@ -23,6 +23,8 @@ pub enum DataKind {
     Redis,
     /// An S3 bucket.
     ObjectBucket,
+    /// A MariaDB database.
+    MariaDb,
 }
 
 /// How the data of a kind is backed up.
@@ -109,6 +111,21 @@ const POSTGRES: AddonRow = AddonRow {
     ],
 };
 
+const MARIADB: AddonRow = AddonRow {
+    data: Row {
+        name: "MariaDB",
+        plural: "mariadbs",
+        verb: "mariadb",
+        noun: "MariaDB database",
+        archive_noun: "MariaDB database",
+        backup_method: BackupMethod::Dump,
+    },
+    status: "mariadbs/status",
+    label: label::MARIADB,
+    endpoint: Some(Endpoint { port: 3306, url_key: "uri" }),
+    ..POSTGRES
+};
+
 const REDIS: AddonRow = AddonRow {
     data: Row {
         name: "Redis",
@@ -153,7 +170,8 @@ const BUCKET: AddonRow = AddonRow {
 
 impl DataKind {
     /// Every kind, in the order in which a restore reports them.
-    pub const ALL: [Self; 1 + AddonKind::ALL.len()] = [Self::Postgres, Self::Volume, Self::Redis, Self::ObjectBucket];
+    pub const ALL: [Self; 1 + AddonKind::ALL.len()] =
+        [Self::Postgres, Self::MariaDb, Self::Volume, Self::Redis, Self::ObjectBucket];
 
     /// Parses the `kind` of an object, which must match exactly.
     pub fn from_name(name: &str) -> Option<Self> {
@@ -196,6 +214,7 @@ impl AddonKind {
     pub(crate) const fn row(self) -> &'static AddonRow {
         match self {
             Self::Postgres => &POSTGRES,
+            Self::MariaDb => &MARIADB,
             Self::Redis => &REDIS,
             Self::ObjectBucket => &BUCKET,
         }
@@ -212,6 +231,7 @@ impl From<AddonKind> for DataKind {
     fn from(kind: AddonKind) -> Self {
         match kind {
             AddonKind::Postgres => Self::Postgres,
+            AddonKind::MariaDb => Self::MariaDb,
             AddonKind::Redis => Self::Redis,
             AddonKind::ObjectBucket => Self::ObjectBucket,
         }

@@ -17,6 +17,7 @@ pub(crate) struct DefaultImages {
     pub(crate) builder: String,
     pub(crate) postgres: BTreeMap<String, String>,
     pub(crate) cnpg: BTreeMap<String, String>,
+    pub(crate) mariadb: BTreeMap<String, String>,
     pub(crate) valkey: BTreeMap<String, String>,
     pub(crate) redis: BTreeMap<String, String>,
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use crate::api::{Binding, Release, RestorePoint};
-use crate::bindings::AddonKind::Postgres;
+use crate::bindings::AddonKind;
 
 /// The longest name of an add-on.
 #[doc(hidden)]
@@ -34,6 +34,11 @@ impl Release {
 }
 
 impl RestorePoint {
+    /// The kind of its database.
+    pub fn addon_kind(&self) -> AddonKind {
+        self.kind.as_deref().and_then(|kind| kind.parse().ok()).unwrap_or(AddonKind::Postgres)
+    }
+
     /// The name of a database that is made of it. Each further `attempt` after 1 gives another name.
     pub fn copy_name(&self, release: u32, attempt: u32) -> String {
         copy_name(&self.database, LONGEST_NAME, release, attempt)
@@ -43,7 +48,8 @@ impl RestorePoint {
     pub fn restore_command(&self, release: u32) -> Option<String> {
         let time = self.time.as_ref()?.0;
         let which = self.backup.as_ref().map_or(format!("--to {time}"), |backup| format!("--backup {backup}"));
-        Some(format!("`bko-install app pg restore {} {which} --as {}`", self.database, self.copy_name(release, 1)))
+        let (verb, copy) = (self.addon_kind().verb(), self.copy_name(release, 1));
+        Some(format!("`bko-install app {verb} restore {} {which} --as {copy}`", self.database))
     }
 }
 
@@ -65,6 +71,17 @@ impl Display for RestorePoint {
 pub struct Moves(pub BTreeMap<String, String>);
 
 impl Moves {
+    /// Lets the database `new` take the place of `old`.
+    pub fn add(&mut self, kind: AddonKind, old: &str, new: &str) {
+        let prefix = Self::prefix(kind);
+        self.0.insert(format!("{prefix}{old}"), format!("{prefix}{new}"));
+    }
+
+    /// What stands before the name of a database, since those of two kinds may have the same name.
+    fn prefix(kind: AddonKind) -> String {
+        if kind == AddonKind::Postgres { String::new() } else { format!("{kind}/") }
+    }
+
     /// What the annotation `shpyrd.io/rollback-to` has before the text that makes a request a new one.
     pub fn request(&self, release: u32) -> String {
         format!("{release}{}@", String::from_iter(self.0.iter().map(|(old, new)| format!(",{old}={new}"))))
@@ -90,8 +107,9 @@ impl Moves {
     }
 
     fn of(&self, binding: &Binding) -> Option<Binding> {
-        let name = self.0.get(&binding.name).filter(|_| binding.addon_kind() == Some(Postgres))?;
-        Some(Binding { name: name.clone(), ..binding.clone() })
+        let prefix = Self::prefix(binding.addon_kind().filter(|kind| kind.is_database())?);
+        let name = self.0.get(&format!("{prefix}{}", binding.name))?.strip_prefix(&prefix)?;
+        Some(Binding { name: name.into(), ..binding.clone() })
     }
 
     /// These bindings, with each database that is replaced under its new name.
@@ -137,6 +155,16 @@ mod tests {
         for odd in ["3,", "3,a", "3,a=a", "3,a=b,b=a", "3,a=b,a=c"] {
             assert!(Moves::read(odd).is_err(), "{odd}");
         }
+    }
+
+    #[test]
+    fn a_move_leaves_a_database_of_another_kind_with_the_same_name_alone() {
+        let bound = |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None };
+        let mut moves = Moves::default();
+        moves.add(AddonKind::MariaDb, "db", "copy");
+        let request = moves.request(3);
+        let moved = Moves::read(&request).unwrap().1.apply(&[bound("Postgres", "db"), bound("MariaDB", "db")]);
+        assert_eq!(moved, [bound("Postgres", "db"), bound("MariaDB", "copy")]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use bko_apps_addons_core::job_failure::Failure;
 
 use crate::job::Job;
 use crate::log::{base, gather, proof, receive, replay, segment, ship};
-use crate::{fetch, prove, restore, scrub, take, upload};
+use crate::{fetch, mariadb, prove, restore, scrub, take, upload};
 
 /// Carry out one step of a database's backup or restore
 #[derive(Debug, clap::Args)]
@@ -85,6 +85,9 @@ impl Args {
         let job = Job { order, work: &self.work_dir, scratch: &self.scratch_dir, secrets: &self.secrets_dir };
         let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
         match self.step {
+            Step::Take if job.order.is_mariadb => mariadb::take(&job).map(|()| None),
+            Step::Prove if job.order.is_mariadb => mariadb::prove(&job).map(|()| None),
+            Step::Restore if job.order.is_mariadb => mariadb::restore(&job).map(Some),
             Step::Take => take::run(&job).map(|()| None),
             Step::Prove => prove::run(&job).map(|()| None),
             Step::Upload => runtime()?.block_on(upload::run(&job)).map(Some),

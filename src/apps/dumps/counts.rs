@@ -15,6 +15,13 @@ pub(crate) const COUNT: &str = include_str!("sql/count.sql");
 pub(crate) struct Counts(Vec<(String, String, u64)>);
 
 impl Counts {
+    /// Of a database without schemas, from the name and the rows of each table.
+    pub(crate) fn of_tables(database: &str, tables: Vec<(String, u64)>) -> Self {
+        let mut counts = Vec::from_iter(tables.into_iter().map(|(name, rows)| (database.to_owned(), name, rows)));
+        counts.sort();
+        Self(counts)
+    }
+
     pub(crate) fn parse(printed: &str) -> anyhow::Result<Self> {
         let counts = printed.lines().map(serde_json::from_str).collect::<Result<Vec<_>, _>>();
         let mut counts = counts.ok().context("unexpected output from psql: expected row counts")?;

@@ -98,7 +98,7 @@ fn fits(backup: &Backup, order: &Order) -> bool {
 /// `backups` has the newest first. One that is unusable or unproved is never passed over in silence.
 fn choose<'a>(backups: &'a [Backup], order: &Order) -> Result<(&'a Record, Option<String>), Failure> {
     let fitting = || backups.iter().filter(|backup| fits(backup, order));
-    let newest = usable(fitting().next(), backups)?;
+    let newest = usable(fitting().next(), backups, order)?;
     let name = short(&newest.name);
     if order.name.is_some() || !is_unproved(newest) {
         return Ok((newest, None));
@@ -109,15 +109,16 @@ fn choose<'a>(backups: &'a [Backup], order: &Order) -> Result<(&'a Record, Optio
         None => Ok((newest, Some("that backup is the newest, and was not verified".into()))),
         older => {
             let warning = format!("the backup {name} is newer, but not verified; `--backup {name}` restores that one");
-            Ok((usable(older, backups)?, Some(warning)))
+            Ok((usable(older, backups, order)?, Some(warning)))
         }
     }
 }
 
-fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup]) -> Result<&'a Record, Failure> {
+fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup], order: &Order) -> Result<&'a Record, Failure> {
+    let verb = if order.is_mariadb { "mariadb" } else { "pg" };
     let good: Vec<&str> = proved(backups).take(15).collect();
     let hint = match good.is_empty() {
-        true => "no backup is verified; `bko-install app pg backups` lists all backups".into(),
+        true => format!("no backup is verified; `bko-install app {verb} backups` lists all backups"),
         false => format!("the newest verified backups are {}", good.join(", ")),
     };
     let Some(backup) = backup.filter(|_| !is_empty(backups)) else {

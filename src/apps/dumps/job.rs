@@ -55,7 +55,7 @@ impl Job<'_> {
         )?)
     }
 
-    fn secret(&self, name: &str) -> anyhow::Result<String> {
+    pub(crate) fn secret(&self, name: &str) -> anyhow::Result<String> {
         std::fs::read_to_string(self.secrets.join(name)).with_context(|| format!("cannot read the Job's {name:?}"))
     }
 

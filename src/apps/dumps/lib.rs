@@ -10,6 +10,7 @@
 //! | [`RehearseArgs`] | `app-agent rehearse STEP`: a scratch server that watches a release command, and the proof of isolation |
 //! | `take`, `prove`, `upload` | the steps of a backup |
 //! | `fetch`, `restore` | the steps of a restore |
+//! | `mariadb` | `take`, `prove` and `restore` for MariaDB |
 //! | `scrub` | the step between them, for a preview that begins with another app's data |
 //! | [`log`] | the steps that store the write-ahead log and its bases, and replay them |
 //! | `job`, [`location`], `scratch` | what steps share, and hand to the next; the place for backups; a scratch server |
@@ -30,6 +31,7 @@ mod job;
 mod load;
 pub mod location;
 pub mod log;
+mod mariadb;
 mod pooler;
 mod program;
 mod promise;

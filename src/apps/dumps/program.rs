@@ -1,4 +1,4 @@
-//! A program of PostgreSQL as a child process, and its errors without the rows that they may quote.
+//! A program of PostgreSQL or MariaDB as a child process, and its errors without the rows that they may quote.
 
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::process::{Child, Command, Stdio};
@@ -93,7 +93,11 @@ fn errors(stream: impl Read) -> Errors {
         let text = String::from_utf8_lossy(&line);
         is_quoting |= ["DETAIL:", "CONTEXT:", "Command was:"].iter().any(|word| text.starts_with(word));
         let is_error = [": error: ", "ERROR: ", "FATAL: ", "PANIC: "].iter().any(|word| text.contains(word));
-        if is_error && !is_quoting && kept.len() < LINES {
+        if let Some(error) = mariadb_error(&text).filter(|_| !is_quoting && kept.len() < LINES) {
+            kept.push(error.trim().to_owned());
+            // The value that an error quotes may have more lines.
+            is_quoting = text.starts_with("ERROR ");
+        } else if is_error && !is_quoting && kept.len() < LINES {
             kept.push(text.split_whitespace().collect::<Vec<_>>().join(" "));
         }
         // Its number, its two object ids, and then its kind, name and owner.
@@ -105,6 +109,15 @@ fn errors(stream: impl Read) -> Errors {
     let message =
         if went_on { format!("skipped because of errors: {}", listed(failed.iter())) } else { kept.join("; ") };
     Errors { message, were_skipped: went_on }
+}
+
+/// The part of a line that tells an error of one of MariaDB's programs. That of a statement in a script ends before
+/// its first quote, where a row may follow.
+fn mariadb_error(line: &str) -> Option<&str> {
+    if line.strip_prefix("ERROR ").is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit())) {
+        return if line.contains(" at line ") { line.split('\'').next() } else { Some(line) };
+    }
+    (line.starts_with("mariadb-dump: ") || line.contains(" [ERROR] ")).then_some(line)
 }
 
 /// The first of some names, and how many follow.
@@ -124,6 +137,12 @@ pub(crate) fn major(name: &str) -> anyhow::Result<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_of_mariadb_ends_before_the_value_that_it_quotes() {
+        let said = "ERROR 1062 (23000) at line 7: Duplicate entry 'a@b\nERROR 1 hunter2' for key 'mail'\n";
+        assert_eq!(errors(said.as_bytes()).message, "ERROR 1062 (23000) at line 7: Duplicate entry");
+    }
 
     #[test]
     fn an_error_is_told_without_the_row_that_caused_it() {

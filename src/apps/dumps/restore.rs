@@ -61,7 +61,7 @@ fn count(database: &Database) -> anyhow::Result<Proof> {
     Ok(Counts::parse(&database.ask(COUNT)?)?.proof(0))
 }
 
-fn untouched(before: &Proof) -> Report {
+pub(crate) fn untouched(before: &Proof) -> Report {
     let warning = Some(format!("nothing was restored, because the database already contains {}", before.contents()));
     Report { warning, ..Report::default() }
 }

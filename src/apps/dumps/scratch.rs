@@ -1,4 +1,4 @@
-//! A server of PostgreSQL in the scratch folder, which is stopped before it breaks a limit of its Job.
+//! A database server in the scratch folder, which is stopped before it breaks a limit of its Job.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -37,11 +37,21 @@ pub(crate) fn serve<T>(
     postgres: &mut Command,
     work: impl FnOnce(&mut Program) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
+    run(job, taken, postgres.arg("-D").arg(data(job)).arg("-k").arg(data(job)), work)
+}
+
+/// The same for the whole command of any server that exits at SIGQUIT.
+pub(crate) fn run<T>(
+    job: &Job<'_>,
+    taken: Option<Timestamp>,
+    command: &mut Command,
+    work: impl FnOnce(&mut Program) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     // A server that has only just started may miss the signal that stops it.
     if let Some(limit) = limit(job, taken) {
         return Err(limit.into());
     }
-    let mut server = Program::start(postgres.arg("-D").arg(data(job)).arg("-k").arg(data(job)))?;
+    let mut server = Program::start(command)?;
     let (pid, (running, ended)) = (Pid::from_child(&server.child), mpsc::channel());
     let (done, limit) = std::thread::scope(|scope| {
         let watcher = scope.spawn(move || {

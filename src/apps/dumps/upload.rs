@@ -31,7 +31,8 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         is_proved: unproved.is_none(),
         key: Some(taken.key),
         recipients: job.recipients()?.iter().map(ToString::to_string).collect(),
-        settings,
+        // A MariaDB has none.
+        settings: settings.filter(|sealed| !sealed.is_empty()),
     };
     let recorded = retention::mark(about.to_value(), about.is_proved);
     store(job, &place, &format!("{name}{DUMP}"), (taken.at, &taken.digest), recorded).await?;

@@ -129,7 +129,7 @@ fn summary(at: usize, addon: &Addon<'_>, prefix: &str, variables: &[Variable<'_>
         AddonKind::ObjectBucket => &["ENDPOINT_URL", "BUCKET", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY"],
         _ if has("URL") => &[],
         _ if names.is_empty() => &["URL"],
-        AddonKind::Postgres => &["HOST", "USER", "PASSWORD", "NAME"],
+        AddonKind::Postgres | AddonKind::MariaDb => &["HOST", "USER", "PASSWORD", "NAME"],
         AddonKind::Redis => &["HOST", "PASSWORD"],
     };
     let missing = Vec::from_iter(needed.iter().filter(|field| !has(field)).map(|field| format!("{prefix}_{field}")));

@@ -26,7 +26,7 @@ pub(super) async fn health(cluster: &Cluster) -> Result<Vec<Finding>, RequestErr
             return Ok(vec![ADDONS.unseen("list add-ons")]);
         };
         found.addons(plural, &addons);
-        if kind == AddonKind::Postgres {
+        if matches!(kind, AddonKind::Postgres | AddonKind::MariaDb) {
             found.dumps(&addons, Clock::default().now());
         }
         if !kind.has_server() {
@@ -56,9 +56,9 @@ struct Found {
     ready: usize,
     failed: Vec<String>,
     kept: Vec<String>,
-    /// Databases whose dumps have a schedule, and those that lack a good one, each with its command.
+    /// Databases whose dumps have a schedule, and those that lack a good one, each with its command and verb.
     dumped: usize,
-    undumped: Vec<(String, String)>,
+    undumped: Vec<(String, String, &'static str)>,
 }
 
 impl Found {
@@ -76,6 +76,7 @@ impl Found {
 
     fn dumps(&mut self, databases: &[Value], now: Timestamp) {
         for object in databases {
+            // A MariaDB has a subset of these fields.
             let Ok(database) = json::from_value::<Postgres>(object) else { continue };
             // Without a schedule no later dump would end an old failure.
             if postgres::backup_due(&database).is_none() {
@@ -85,8 +86,10 @@ impl Found {
             if let Some(why) = postgres::backup_trouble(&database, now) {
                 let (namespace, name) = (database.metadata.namespace.unwrap_or_default(), database.metadata.name);
                 let app = namespace.strip_prefix(&project::namespace("")).unwrap_or(&namespace);
-                let command = format!("bko-install app pg backups {} --app {app}", name.unwrap_or_default());
-                self.undumped.push((format!("{} ({})", id(object), printable::line(&why, 200)), command));
+                let kind = Live(object).kind().and_then(|kind| kind.parse().ok()).unwrap_or(AddonKind::Postgres);
+                let verb = kind.verb();
+                let command = format!("bko-install app {verb} backups {} --app {app}", name.unwrap_or_default());
+                self.undumped.push((format!("{} ({})", id(object), printable::line(&why, 200)), command, verb));
             }
         }
     }
@@ -106,9 +109,9 @@ impl Found {
         } else if self.all > 0 {
             findings.push(ADDONS.ok(format!("{} of {} add-ons are ready", self.ready, self.all)));
         }
-        if let Some((_, command)) = self.undumped.first() {
-            let names = Vec::from_iter(self.undumped.iter().map(|(name, _)| name.clone()));
-            let hint = format!("`{command}` shows details, and `app pg backup` starts a backup now");
+        if let Some((_, command, verb)) = self.undumped.first() {
+            let names = Vec::from_iter(self.undumped.iter().map(|(name, ..)| name.clone()));
+            let hint = format!("`{command}` shows details, and `app {verb} backup` starts a backup now");
             findings.push(DUMPS.fail(format!("databases have no recent successful backup: {}", excerpt(&names)), hint));
         } else if self.dumped > 0 {
             findings.push(DUMPS.ok("no database backup has failed or is overdue"));

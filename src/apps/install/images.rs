@@ -14,6 +14,7 @@ pub(super) fn used(values: &Values) -> Vec<(String, &'static str)> {
         ("daemon.image", "builds of apps"),
         ("apps.addons.images.postgres", "PostgreSQL add-ons"),
         ("apps.addons.images.cnpg", "PostgreSQL add-ons of CloudNativePG"),
+        ("apps.addons.images.mariadb", "MariaDB add-ons"),
         ("apps.addons.images.valkey", "Valkey add-ons"),
         ("apps.addons.images.redis", "Redis add-ons"),
     ];

@@ -24,7 +24,7 @@ const RELAY_FIX: &str = "the registry of apps needs a login in imagePullSecrets,
                          without a pull Secret, use --set apps.privateImages.detect=false";
 
 /// The values with the images that the pods and builds of projects use. Each is an image, or a map of images.
-const IMAGE_VALUES: [&str; 10] = [
+const IMAGE_VALUES: [&str; 11] = [
     IMAGE,
     "daemon.image",
     "apps.builder",
@@ -32,6 +32,7 @@ const IMAGE_VALUES: [&str; 10] = [
     "backup.rcloneImage",
     "apps.addons.images.postgres",
     "apps.addons.images.cnpg",
+    "apps.addons.images.mariadb",
     "apps.addons.images.valkey",
     "apps.addons.images.redis",
     "apps.addons.images.scratch",

@@ -107,17 +107,22 @@ pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&Addo
 }
 
 pub(crate) fn dumps(database: &Postgres, now: Timestamp) -> Seen {
-    let (app, name) = names(&database.metadata)?;
+    dumps_of(AddonKind::Postgres, database, now)
+}
+
+pub(crate) fn dumps_of(kind: AddonKind, database: &Postgres, now: Timestamp) -> Seen {
+    let ((app, name), verb) = (names(&database.metadata)?, kind.verb());
     let newest = database.status.as_ref().and_then(|status| status.backups.first());
     let sight = match postgres::backup_trouble(database, now) {
         Some(_) if newest.is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
         Some(detail) => {
             let title = format!("The database {name} of the app {app} has no recent successful backup");
-            passing_fault("backup", app, title, detail, format!("bko-install app pg backups {name} --app {app}"))
+            passing_fault("backup", app, title, detail, format!("bko-install app {verb} backups {name} --app {app}"))
         }
         None => Sight::Well,
     };
-    Some((format!("dumps/{app}/{name}"), sight))
+    let suffix = if kind == AddonKind::Postgres { String::new() } else { format!(".{verb}") };
+    Some((format!("dumps/{app}/{name}{suffix}"), sight))
 }
 
 pub(crate) fn log(database: &Postgres, now: Timestamp) -> Seen {

@@ -21,7 +21,7 @@ fn describe(Claim { namespace, name, .. }: &Claim) -> (String, String) {
     match project_of(namespace).zip(claims::owner_by_name(name)) {
         Some((app, (kind, name))) => {
             let action = match kind {
-                DataKind::Volume => "shell",
+                DataKind::Volume | DataKind::MariaDb => "shell",
                 DataKind::Postgres => "psql",
                 DataKind::Redis => "cli",
                 DataKind::ObjectBucket => "info",

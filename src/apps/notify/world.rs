@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use bko_apps_addons_core::volume_backups::BackupSource;
-use bko_apps_core::api::{self, LogDrain, ObjectBucket, Postgres, Redis, Volume};
+use bko_apps_core::api::{self, LogDrain, MariaDb, ObjectBucket, Postgres, Redis, Volume};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
@@ -48,6 +48,7 @@ pub(crate) struct World {
     pub(crate) since: Timestamp,
     pub(crate) apps: Cache<App>,
     databases: Cache<Postgres>,
+    mariadbs: Cache<MariaDb>,
     stores: Cache<Redis>,
     buckets: Cache<ObjectBucket>,
     volumes: Cache<Volume>,
@@ -70,6 +71,7 @@ impl World {
             since,
             apps: Cache::new(Source { trim: trim_app, ..Source::of::<api::App>() }),
             databases: Cache::new(lean(Source::of::<Postgres>())),
+            mariadbs: Cache::new(lean(Source::of::<MariaDb>())),
             stores: Cache::new(lean(Source::of::<Redis>())),
             buckets: Cache::new(lean(Source::of::<ObjectBucket>())),
             volumes: Cache::new(lean(Source::of::<Volume>())),
@@ -93,6 +95,7 @@ impl World {
         all.push(self.expiry.watch(client));
         all.extend(DataKind::ALL.map(|kind| match kind {
             DataKind::Postgres => self.databases.watch(client, None),
+            DataKind::MariaDb => self.mariadbs.watch(client, None),
             DataKind::Volume => self.volumes.watch(client, None),
             DataKind::Redis => self.stores.watch(client, None),
             DataKind::ObjectBucket => self.buckets.watch(client, None),
@@ -142,6 +145,11 @@ impl World {
             seen.push(faults::addon(AddonKind::Postgres, &database.metadata, status));
             seen.push(faults::dumps(&database, now));
             seen.push(faults::log(&database, now));
+        }
+        for database in self.mariadbs.all() {
+            let status = database.status.as_ref().map(|status| &status.addon);
+            seen.push(faults::addon(AddonKind::MariaDb, &database.metadata, status));
+            seen.push(faults::dumps_of(AddonKind::MariaDb, &database.as_database(), now));
         }
         for store in self.stores.all() {
             let status = store.status.as_ref().map(|status| &status.addon);

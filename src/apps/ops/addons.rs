@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::context::{Context, Failure, Outcome, Reason, ask, because, ready};
+use super::context::{Context, Failure, Outcome, Reason, ask, because, ready, unless_unknown};
 
 /// The phase of an add-on that is bound, and does not exist.
 const MISSING: &str = "Missing";
@@ -132,7 +132,9 @@ async fn request<T>(ctx: &Context, what: String, call: impl Future<Output = kube
 
 async fn objects(ctx: &Context, kind: AddonKind) -> Outcome<Vec<DynamicObject>> {
     let what = format!("list {} in {}", kind.plural(), ctx.namespace);
-    Ok(request(ctx, what, api(ctx, kind).list(&ListParams::default())).await?.items)
+    let (api, params) = (api(ctx, kind), ListParams::default());
+    let listed = request(ctx, what, unless_unknown(kind.plural(), api.list(&params))).await?;
+    Ok(listed.map(|list| list.items).unwrap_or_default())
 }
 
 async fn find(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Option<DynamicObject>> {
@@ -195,7 +197,7 @@ pub async fn get(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Resource
     let object = existing(ctx, kind, name).await?;
     let addon = Resource::new(kind, &object, &bindings(ctx).await?);
     Ok(match kind {
-        AddonKind::Postgres => listing::complete(ctx, addon).await,
+        AddonKind::Postgres | AddonKind::MariaDb => listing::complete(ctx, addon).await,
         AddonKind::Redis | AddonKind::ObjectBucket => addon,
     })
 }

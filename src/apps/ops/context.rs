@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::api::{App, Build, READY, Release};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE};
 use bko_apps_core::{project, validate};
 use bko_base::error::Code;
@@ -225,6 +226,20 @@ fn reason(error: &kube::Error) -> Reason {
 pub(super) async fn unless<T>(code: u16, request: impl Future<Output = kube::Result<T>>) -> kube::Result<Option<T>> {
     match request.await {
         Err(kube::Error::Api(status)) if status.code == code => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// The answer to a list request, or `None` where MariaDB is not known yet: an earlier version of the platform does not
+/// serve it, and the Roles of its projects do not name it. Creating a MariaDB renews those Roles.
+pub(super) async fn unless_unknown<T>(
+    plural: &str,
+    list: impl Future<Output = kube::Result<T>>,
+) -> kube::Result<Option<T>> {
+    match list.await {
+        Err(kube::Error::Api(status)) if plural == AddonKind::MariaDb.plural() && matches!(status.code, 403 | 404) => {
+            Ok(None)
+        }
         other => other.map(Some),
     }
 }

@@ -126,7 +126,7 @@ fn typed(kind: DataKind, object: &DynamicObject) -> Outcome<BackupSource> {
             let failure = because(Reason::Refused, format!("Redis {name} is a cache, which has no backups"));
             return Err(failure.hint("only a Redis created with --persistent has backups"));
         }
-        DataKind::Postgres => return Err(failed(format!("Postgres {name} is backed up by dumps"))),
+        DataKind::Postgres | DataKind::MariaDb => return Err(failed(format!("{kind} {name} is backed up by dumps"))),
     })
 }
 
@@ -226,7 +226,7 @@ pub(crate) async fn accept_empty(ctx: &Context, kind: DataKind, name: &str) -> O
 fn acceptance(kind: DataKind, status: &AddonStatus) -> Value {
     let may_be_partial = match kind {
         DataKind::Volume | DataKind::ObjectBucket => true,
-        DataKind::Postgres | DataKind::Redis => false,
+        DataKind::Postgres | DataKind::MariaDb | DataKind::Redis => false,
     };
     match condition::find(&status.conditions, RESTORED).filter(|restored| restored.reason == RESTORE_FAILED) {
         Some(failed) if may_be_partial => annotation_patch(EMPTY, Some(&unfilled::failure(failed))),

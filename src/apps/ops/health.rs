@@ -50,7 +50,7 @@ impl ControllerState {
 pub(crate) struct FailedAddon {
     /// The project that it belongs to.
     pub(crate) project: String,
-    /// `Postgres`, `Redis` or `ObjectBucket`.
+    /// `Postgres`, `MariaDB`, `Redis` or `ObjectBucket`.
     pub(crate) kind: String,
     /// The add-on's name.
     pub(crate) name: String,
@@ -66,11 +66,12 @@ pub(crate) fn failed_addons(objects: &Objects) -> Vec<FailedAddon> {
         let message = ready(&status.conditions).1.to_owned();
         is_attached.then(|| FailedAddon { project: app.name_any(), kind: kind.to_string(), name, message })
     };
-    let Objects { databases, stores, buckets, .. } = objects;
+    let Objects { databases, stores, buckets, mariadbs, .. } = objects;
     let databases = databases.iter().map(|it| failed(AddonKind::Postgres, &it.metadata, &it.status.as_ref()?.addon));
     let stores = stores.iter().map(|it| failed(AddonKind::Redis, &it.metadata, &it.status.as_ref()?.addon));
     let buckets = buckets.iter().map(|it| failed(AddonKind::ObjectBucket, &it.metadata, &it.status.as_ref()?.addon));
-    databases.chain(stores).chain(buckets).flatten().collect()
+    let mariadbs = mariadbs.iter().map(|it| failed(AddonKind::MariaDb, &it.metadata, &it.status.as_ref()?.addon));
+    databases.chain(mariadbs).chain(stores).chain(buckets).flatten().collect()
 }
 
 #[cfg(test)]
@@ -102,8 +103,9 @@ mod tests {
             let metadata = json!({"namespace": format!("app-{project}"), "name": name});
             Arc::new(from_value(&json!({"metadata": metadata, "spec": {}, "status": {"phase": phase}})).unwrap())
         });
-        let (apps, (volumes, stores, buckets)) = (vec![Arc::new(from_value(&app).unwrap())], Default::default());
-        let failed = failed_addons(&Objects { apps, databases: databases.into(), volumes, stores, buckets });
+        let (apps, (volumes, stores, buckets, mariadbs)) =
+            (vec![Arc::new(from_value(&app).unwrap())], Default::default());
+        let failed = failed_addons(&Objects { apps, databases: databases.into(), volumes, stores, buckets, mariadbs });
         assert_eq!(json!(failed), json!([{"project": "shop", "kind": "Postgres", "name": "db", "message": ""}]));
     }
 }

@@ -4,7 +4,6 @@
 
 use bko_apps_addons_core::names;
 use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint, WITH_IMAGES, annotation};
-use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_apps_core::restore_point::Moves;
 use bko_apps_core::update_point::UpdatePoint;
 use k8s_openapi::api::core::v1::Secret;
@@ -35,17 +34,17 @@ pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) 
     }
     let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());
     for point in points {
-        let old = &point.database;
+        let (kind, old) = (point.addon_kind(), &point.database);
         let Some(time) = &point.time else {
-            ctx.warn(format!("Postgres {point}, so it is left unchanged"));
+            ctx.warn(format!("{kind} {point}, so it is left unchanged"));
             continue;
         };
         let new = copy(ctx, point, number, &releases).await?;
-        ctx.emit(Event::Step(format!("Restoring Postgres {point}, as {new}")));
+        ctx.emit(Event::Step(format!("Restoring {kind} {point}, as {new}")));
         let time = time.0;
         ctx.warn(format!("data written after {time:.0} exists only in {old}, which is left unchanged"));
         ctx.warn(format!("if the app's shpyrd.yaml lists {old} under `bindings`, replace it with {new}"));
-        moves.0.insert(old.clone(), new);
+        moves.add(kind, old, &new);
     }
     let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, moves.request(live)), |_| Ok(()));
     let request = change.submit(ctx, note.or_else(|| Some(format!("with the data from before v{number}")))).await?;
@@ -83,9 +82,11 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
     if commands.is_empty() {
         let why = match points {
             [] => "a restore point is created only when a release command runs with a database attached".into(),
-            _ => Vec::from_iter(points.iter().map(|point| format!("Postgres {point}"))).join("; "),
+            _ => Vec::from_iter(points.iter().map(|point| format!("{} {point}", point.addon_kind()))).join("; "),
         };
-        let hint = "switch the app to an earlier backup with `bko-install app pg restore NAME --as NEW --switch`";
+        let verb = points.first().map_or("pg", |point| point.addon_kind().verb());
+        let hint =
+            format!("switch the app to an earlier backup with `bko-install app {verb} restore NAME --as NEW --switch`");
         return Err(refused(format!("v{number} has no restore point: {why}")).hint(hint));
     }
     let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
@@ -102,28 +103,28 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
 
 /// Makes the copy, unless an earlier try has left one that no release has had. Returns its name.
 async fn copy(ctx: &Context, point: &RestorePoint, number: u32, releases: &[Release]) -> Outcome<String> {
-    let (from, backup) = (&point.database, point.backup.clone());
+    let (kind, from, backup) = (point.addon_kind(), &point.database, point.backup.clone());
     let to = point.time.as_ref().filter(|_| backup.is_none()).map(|time| time.0.to_string());
     let wanted =
         Recovery { from: from.clone(), target_time: to.clone(), backup: backup.clone(), ..Recovery::default() };
     let all = addons::list(ctx).await?;
     for attempt in 1..=NAMES {
         let name = point.copy_name(number, attempt);
-        if let Some(other) = all.iter().find(|one| one.kind == Postgres && one.name == name) {
+        if let Some(other) = all.iter().find(|one| one.kind == kind && one.name == name) {
             if is_unused_copy(other, &wanted, releases) {
                 return Ok(name);
             }
         // The Secret stays with the disk of a deleted database.
-        } else if ctx.get::<Secret>(&names::postgres_secret(&name)).await?.is_none() {
+        } else if ctx.get::<Secret>(&names::database_secret(kind, &name)).await?.is_none() {
             let restore = Restore { name, to, backup, ..Restore::default() };
-            return Ok(backups::restore(ctx, from, restore).await?.name);
+            return Ok(backups::restore_of(ctx, kind, from, restore).await?.name);
         }
     }
     let failure = refused(format!(
         "{NAMES} databases with names such as {} already exist, which is the limit",
         point.copy_name(number, 1)
     ));
-    Err(failure.hint("delete one with `bko-install app pg delete NAME --delete-data`"))
+    Err(failure.hint(format!("delete one with `bko-install app {} delete NAME --delete-data`", kind.verb())))
 }
 
 /// One whose restore has failed would have the rollback refused before it is tried again.
@@ -131,7 +132,7 @@ fn is_unused_copy(database: &Resource, wanted: &Recovery, releases: &[Release]) 
     let mut bindings = releases.iter().flat_map(|release| &release.spec.bindings);
     database.spec_as::<PostgresSpec>().recovery.as_ref() == Some(wanted)
         && ["Pending", "Restoring", "Ready"].contains(&database.phase.as_str())
-        && !bindings.any(|binding| binding.is_to(Postgres, &database.name))
+        && !bindings.any(|binding| binding.is_to(database.kind, &database.name))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bko_apps_addons_core::location::DRILL;
 use bko_apps_addons_core::volume_backups::BackupSource;
-use bko_apps_core::api::{App, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{App, MariaDb, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
@@ -18,7 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::verdict::{ARCHIVE, Judge, Piece, State, lack};
-use super::context::{Context, Kind, Outcome, SILENCE_TIMEOUT, ask, settings, unless};
+use super::context::{Context, Kind, Outcome, SILENCE_TIMEOUT, ask, settings, unless, unless_unknown};
 
 /// Each piece of data, and how it is backed up.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -83,37 +83,40 @@ pub(crate) struct Objects {
     pub(crate) volumes: Vec<Arc<Volume>>,
     pub(crate) stores: Vec<Arc<Redis>>,
     pub(crate) buckets: Vec<Arc<ObjectBucket>>,
+    pub(crate) mariadbs: Vec<Arc<MariaDb>>,
 }
 
 impl Objects {
     /// Those of one namespace, or of all.
     pub(crate) async fn read(client: &Client, namespace: Option<&str>) -> Outcome<Self> {
-        let (apps, databases, volumes, stores, buckets) = tokio::try_join!(
+        let (apps, databases, volumes, stores, buckets, mariadbs) = tokio::try_join!(
+            list(client, namespace),
             list(client, namespace),
             list(client, namespace),
             list(client, namespace),
             list(client, namespace),
             list(client, namespace),
         )?;
-        Ok(Self { apps, databases, volumes, stores, buckets })
+        Ok(Self { apps, databases, volumes, stores, buckets, mariadbs })
     }
 
     /// Only those of the projects that `is_shown`.
     pub(crate) fn among(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
         let is_in = |namespace: Option<String>| namespace.as_deref().and_then(project_of).is_some_and(&is_shown);
         // No `..`: the objects of a new kind must be hidden from other projects too.
-        let Self { apps: _, databases, volumes, stores, buckets } = &mut self;
+        let Self { apps: _, databases, volumes, stores, buckets, mariadbs } = &mut self;
         databases.retain(|one| is_in(one.namespace()));
         volumes.retain(|one| is_in(one.namespace()));
         stores.retain(|one| is_in(one.namespace()));
         buckets.retain(|one| is_in(one.namespace()));
+        mariadbs.retain(|one| is_in(one.namespace()));
         self
     }
 
     /// By project and name. The data of a destroyed app counts too.
     pub(crate) fn pieces(&self, place: Option<&Place>, now: Timestamp) -> Vec<Piece> {
         // No `..`: the objects of a new kind must be listed too.
-        let Self { apps, databases, volumes, stores, buckets } = self;
+        let Self { apps, databases, volumes, stores, buckets, mariadbs } = self;
         let judge = |namespace: Option<&str>| {
             let name = project_of(namespace?)?;
             let is_own = |app: &&Arc<App>| app.metadata.namespace.as_deref() == namespace && app.name_any() == name;
@@ -123,6 +126,9 @@ impl Objects {
         let mut all = Vec::new();
         for database in databases {
             all.extend(judge(database.metadata.namespace.as_deref()).into_iter().flat_map(|it| it.database(database)));
+        }
+        for database in mariadbs {
+            all.extend(judge(database.metadata.namespace.as_deref()).into_iter().flat_map(|it| it.mariadb(database)));
         }
         let volumes = volumes.iter().map(|one| (DataKind::Volume, BackupSource::from(one.as_ref())));
         let stores = stores.iter().filter(|one| one.spec.persistent);
@@ -140,8 +146,9 @@ impl Objects {
 /// A kind that is not served has no objects.
 async fn list<K: Kind>(client: &Client, namespace: Option<&str>) -> Outcome<Vec<Arc<K>>> {
     let api = namespace.map_or_else(|| Api::<K>::all(client.clone()), |it| Api::namespaced(client.clone(), it));
-    let listed = ask(format!("list {}", K::plural(&())), unless(404, api.list(&ListParams::default()))).await?;
-    Ok(listed.into_iter().flat_map(|listed| listed.items).map(Arc::new).collect())
+    let (plural, params) = (K::plural(&()).into_owned(), ListParams::default());
+    let listed = ask(format!("list {plural}"), unless(404, unless_unknown(&plural, api.list(&params)))).await?;
+    Ok(listed.flatten().into_iter().flat_map(|listed| listed.items).map(Arc::new).collect())
 }
 
 fn project_of(namespace: &str) -> Option<&str> {
@@ -185,6 +192,7 @@ mod tests {
                 object("shop", "cache", json!({}), json!({})),
             ],
             buckets: vec![object("shop", "files", json!({}), json!({}))],
+            mariadbs: Vec::new(),
         };
         let installation =
             Installation { place: Some(Place::default()), archive: Some(Status::default()), is_drill: false };

@@ -25,7 +25,9 @@ const RBAC: &str = "rbac.authorization.k8s.io/v1";
 /// The path of the objects of a kind; with an empty namespace, those of the whole cluster.
 pub(crate) fn path(kind: &str, namespace: &str) -> String {
     let version = match kind {
-        "App" | "Build" | "Release" | "Volume" | "Postgres" | "Redis" | "ObjectBucket" | "LogDrain" => API_VERSION,
+        "App" | "Build" | "Release" | "Volume" | "Postgres" | "MariaDB" | "Redis" | "ObjectBucket" | "LogDrain" => {
+            API_VERSION
+        }
         "Rehearsal" => API_VERSION,
         "Deployment" | "StatefulSet" => "apps/v1",
         "Cluster" => "postgresql.cnpg.io/v1",

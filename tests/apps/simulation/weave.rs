@@ -13,11 +13,12 @@ const CONTROLLER: [&str; 13] = [
     "root", "server",
 ];
 /// The shell of add-ons. It calls the library's decisions.
-const ADDONS: [&str; 13] = [
+const ADDONS: [&str; 14] = [
     "backups",
     "context",
     "copies",
     "listing",
+    "mariadb",
     "observe",
     "pass",
     "postgres",

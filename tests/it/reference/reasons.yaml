@@ -151,7 +151,7 @@ sections:
     enum: {file: src/apps/certificates/failure.rs, name: Reason}
 
   - title: Add-ons and volumes
-    about: These are reasons of the condition `Ready` of a Postgres, a Redis, an ObjectBucket or a Volume.
+    about: These are reasons of the condition `Ready` of a Postgres, a MariaDB, a Redis, an ObjectBucket or a Volume.
     sources: [src/apps/addons, src/apps/core/api/data.rs, src/apps/core/reconcile/volumes.rs]
     reasons:
       Starting: The server starts, or recovers from a crash.

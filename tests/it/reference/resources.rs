@@ -16,7 +16,7 @@ fn kind<Spec: JsonSchema, Status: JsonSchema>(name: &str) -> (&str, Value, Value
     (name, schema_of::<Spec>(), schema_of::<Status>())
 }
 
-fn kinds() -> [(&'static str, Value, Value); 16] {
+fn kinds() -> [(&'static str, Value, Value); 17] {
     [
         kind::<farm::BuildProjectSpec, farm::BuildProjectStatus>("BuildProject"),
         kind::<apps::AppSpec, apps::AppStatus>("App"),
@@ -25,6 +25,7 @@ fn kinds() -> [(&'static str, Value, Value); 16] {
         kind::<apps::RehearsalSpec, apps::RehearsalStatus>("Rehearsal"),
         kind::<apps::VolumeSpec, apps::VolumeStatus>("Volume"),
         kind::<apps::PostgresSpec, apps::PostgresStatus>("Postgres"),
+        kind::<apps::MariaDbSpec, apps::MariaDbStatus>("MariaDB"),
         kind::<apps::RedisSpec, apps::RedisStatus>("Redis"),
         kind::<apps::ObjectBucketSpec, apps::BucketStatus>("ObjectBucket"),
         kind::<apps::LogDrainSpec, apps::DrainStatus>("LogDrain"),

@@ -3,6 +3,7 @@
 //! ```text
 //! databases/NAMESPACE/TAG/DATABASE/20260301-020000.dump.age         pg_dump -Fc, encrypted with age
 //! databases/NAMESPACE/TAG/DATABASE/20260301-020000.dump.age.json    its record, with the About
+//! databases/NAMESPACE/TAG/DATABASE.mariadb/…                        the same of a MariaDB: SQL, compressed with zstd
 //! ```
 //!
 //! A dump without a record does not count. The tag and the key come from a random seed in the project's namespace, so a
@@ -13,6 +14,7 @@ pub mod job;
 pub mod listing;
 pub mod log;
 
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::project::keyed;
 use bko_base::error::{Problem, hinted};
 use jiff::Timestamp;
@@ -32,11 +34,20 @@ pub const DUMP: &str = ".dump.age";
 /// In the condition `Restored`, what follows this says how the database differs from its source.
 pub const WARNING: &str = "; warning: ";
 
+/// How the folder of a MariaDB ends. No add-on has a dot in its name, so no Postgres has such a folder.
+pub const MARIADB: &str = ".mariadb";
+
 const NAME: &str = "%Y%m%d-%H%M%S";
 
 /// The folder of a database's dumps below the place's prefix, with a slash at its end.
 pub fn folder(namespace: &str, seed: &[u8], database: &str) -> String {
     format!("databases/{namespace}/{}/{database}/", hex::encode(&Sha256::digest(seed)[..8]))
+}
+
+/// The [`folder`] of a database of either kind.
+pub fn folder_of(kind: AddonKind, namespace: &str, seed: &[u8], database: &str) -> String {
+    let suffix = if kind == AddonKind::MariaDb { MARIADB } else { "" };
+    folder(namespace, seed, &format!("{database}{suffix}"))
 }
 
 /// The secret of the age key that opens a project's dumps, in hex. `key` is the installation's.
@@ -78,7 +89,7 @@ pub(crate) fn later_format(format: u64, supported: u32) -> Problem {
 pub struct Proof {
     /// [`FORMAT`].
     pub format: u32,
-    /// The major version of `pg_dump`. An older PostgreSQL cannot restore the dump.
+    /// The major version of `pg_dump`. An older PostgreSQL cannot restore the dump. MariaDB 11.8 has 1108.
     pub version: u32,
     /// How many tables were compared.
     pub tables: u64,

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | [`names`] | the names of what each is made of |
 //! | [`project`], [`pass`] | what was observed; the plan for one add-on, with its status and its finalizer |
-//! | [`postgres`], [`redis`] | what a spec means, and the plan of each kind |
+//! | [`postgres`], [`mariadb`], [`redis`] | what a spec means, and the plan of each kind |
 //! | [`bucket`] | a bucket's name in Garage, its key, its usage, and the bodies of its S3 requests |
 //! | `resize` | keeps a server at its last size while a new one fits no node |
 //! | `jobs`, `job_failure` | the runner of all Jobs that touch data; how such a Job reports a failure |
@@ -29,6 +29,7 @@ mod health;
 pub mod job_failure;
 mod jobs;
 pub mod location;
+pub mod mariadb;
 pub mod names;
 mod network;
 pub mod pass;

@@ -1,6 +1,7 @@
 //! The names of add-ons, and of what each is made of.
 
 pub use bko_apps_core::api::ADDON_FINALIZER as FINALIZER;
+use bko_apps_core::bindings::AddonKind;
 
 /// The longest name of an add-on, so that the names of its pods fit.
 pub const LONGEST_NAME: usize = 40;
@@ -19,6 +20,11 @@ pub fn postgres_service(name: &str) -> String {
 /// The Secret that opens a database.
 pub fn postgres_secret(name: &str) -> String {
     format!("{name}-app")
+}
+
+/// The Secret that opens a database of either kind.
+pub fn database_secret(kind: AddonKind, name: &str) -> String {
+    if kind == AddonKind::Postgres { postgres_secret(name) } else { kind.server(name) }
 }
 
 /// The Secret in which the verbs keep the URL of an external database.

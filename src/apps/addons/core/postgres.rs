@@ -1,6 +1,6 @@
 //! The plan for a database.
 
-mod backups;
+pub(crate) mod backups;
 mod builtin;
 mod cnpg;
 mod credentials;

@@ -1,6 +1,7 @@
 //! Plans, carried out on a project in memory until nothing is left to write.
 
 mod fixtures;
+mod mariadb;
 mod objects;
 mod pod_states;
 mod results;
@@ -67,6 +68,9 @@ impl World {
 
     fn plan(&self) -> Plan {
         let (addon, project, config) = (self.addon.clone(), &self.project, &self.config);
+        if addon["kind"] == "MariaDB" {
+            return crate::mariadb::plan(&read(addon), project, &Jobs::default(), config, self.now);
+        }
         if addon["kind"] == "Redis" {
             return redis::plan(&read::<Redis>(addon), project, config, self.now);
         }

@@ -1,8 +1,12 @@
-//! The Prometheus gauges for the backups of volumes, buckets and Redis stores.
+//! The Prometheus gauges for the backups of volumes, buckets, Redis stores and MariaDB databases.
 //!
 //! In: the status of each such backup source. Out: its last success, its last result and its next due time. IO: none.
 
+use bko_apps_addons_core::postgres;
 use bko_apps_addons_core::volume_backups::{self, BackupSource, kind_name};
+use bko_apps_core::api::MariaDb;
+use bko_apps_core::bindings::AddonKind;
+use bko_runtime::queue::Key;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -38,11 +42,26 @@ impl Metrics {
 
     /// Updates a source's series, or removes them if it no longer `exists`.
     pub(super) fn show(&self, data: &BackupSource, exists: bool) {
-        let labels = [("namespace", data.namespace()), ("kind", kind_name(data.kind)), ("name", data.name())];
-        let labels = labels.map(|(name, value)| (name, value.to_owned()));
         let due = volume_backups::due(data).filter(|_| exists).map(|time| time.as_second());
         let last_success = due.and(data.data.last_good_backup.as_ref()).map(|time| time.0.as_second());
         let failed = due.map(|_| i64::from(volume_backups::has_failed(data)));
+        self.set([data.namespace(), kind_name(data.kind), data.name()], [last_success, failed, due]);
+    }
+
+    /// The same for a MariaDB. The gauges of databases have no label that would tell it from a Postgres of its name.
+    pub(crate) fn show_mariadb(&self, mariadb: &MariaDb, exists: bool) {
+        let database = mariadb.as_database();
+        let due = postgres::backup_due(&database).filter(|_| exists).map(|time| time.as_second());
+        let status = due.and(database.status.as_ref());
+        let last_success = status.and_then(|status| status.last_good_backup.as_ref()).map(|time| time.0.as_second());
+        let failed = status.map(|status| i64::from(postgres::has_failed(status)));
+        let key = Key::of(&database.metadata);
+        self.set([key.namespace.as_str(), AddonKind::MariaDb.name(), key.name.as_str()], [last_success, failed, due]);
+    }
+
+    fn set(&self, [namespace, kind, name]: [&str; 3], [last_success, failed, due]: [Option<i64>; 3]) {
+        let labels = [("namespace", namespace), ("kind", kind), ("name", name)];
+        let labels = labels.map(|(name, value)| (name, value.to_owned()));
         for (family, value) in [(&self.last_success, last_success), (&self.failed, failed), (&self.due, due)] {
             if let Some(value) = value {
                 family.get_or_create(&labels).set(value);

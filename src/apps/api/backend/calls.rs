@@ -275,12 +275,20 @@ impl Backend {
 
     /// The newest backups of a database.
     pub async fn backups(&self, name: &str) -> Outcome<Vec<DatabaseBackup>> {
-        self.call("listDatabaseBackups", &[AddonKind::Postgres.name(), name])?.send().await
+        self.backups_of(AddonKind::Postgres, name).await
+    }
+
+    pub(crate) async fn backups_of(&self, kind: AddonKind, name: &str) -> Outcome<Vec<DatabaseBackup>> {
+        self.call("listDatabaseBackups", &[kind.name(), name])?.send().await
     }
 
     /// Asks for a backup, and returns the request.
     pub async fn back_up(&self, name: &str) -> Outcome<String> {
-        Ok(self.call("backUpDatabase", &[AddonKind::Postgres.name(), name])?.send::<BackupRequest>().await?.request)
+        self.back_up_of(AddonKind::Postgres, name).await
+    }
+
+    pub(crate) async fn back_up_of(&self, kind: AddonKind, name: &str) -> Outcome<String> {
+        Ok(self.call("backUpDatabase", &[kind.name(), name])?.send::<BackupRequest>().await?.request)
     }
 
     /// How a volume, a bucket or a key-value store is backed up.
@@ -290,6 +298,10 @@ impl Backend {
 
     /// Makes a new database of a backup.
     pub async fn restore(&self, from: &str, restore: Restore) -> Outcome<Resource> {
-        self.call("restoreDatabase", &[AddonKind::Postgres.name(), from])?.json(&restore).send().await
+        self.restore_of(AddonKind::Postgres, from, restore).await
+    }
+
+    pub(crate) async fn restore_of(&self, kind: AddonKind, from: &str, restore: Restore) -> Outcome<Resource> {
+        self.call("restoreDatabase", &[kind.name(), from])?.json(&restore).send().await
     }
 }

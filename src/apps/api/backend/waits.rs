@@ -117,18 +117,29 @@ impl Backend {
 
     /// Waits until the backup of this request has ended, well or not.
     pub async fn until_backed_up(&self, name: &str, request: &str, limit: Duration) -> Outcome<DatabaseBackup> {
+        self.until_dumped(Postgres, name, request, limit).await
+    }
+
+    /// The same for a database of either kind.
+    pub(crate) async fn until_dumped(
+        &self,
+        kind: AddonKind,
+        name: &str,
+        request: &str,
+        limit: Duration,
+    ) -> Outcome<DatabaseBackup> {
         let look = |addon: Option<Resource>| {
-            let addon = addon.ok_or_else(|| addons::absent(Postgres, name))?;
+            let addon = addon.ok_or_else(|| addons::absent(kind, name))?;
             let (all, Resource { phase, message, .. }) = (addon.backups(), &addon);
             let running =
                 all.iter().find(|one| one.phase == "Running").map(|one| format!("backup {} is running", one.name));
             match all.into_iter().find(|one| one.request.as_deref() == Some(request) && one.phase != "Running") {
                 Some(backup) => Ok(Look::Done(backup)),
-                None if phase == "Failed" => Err(failed(format!("Postgres {name} failed: {message}"))),
+                None if phase == "Failed" => Err(failed(format!("{kind} {name} failed: {message}"))),
                 None => Ok(running.map_or(Look::Waiting("the backup has not started yet".into()), Look::Working)),
             }
         };
-        self.watch(Postgres, name, limit, look).await
+        self.watch(kind, name, limit, look).await
     }
 
     /// The same for a volume, a bucket or a key-value store.

@@ -56,10 +56,12 @@ pub(super) fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
     Ok((kind, call.parameter("name")))
 }
 
-fn database(call: &Call) -> Outcome<&str> {
+fn database(call: &Call) -> Outcome<(AddonKind, &str)> {
     match named(call)? {
-        (AddonKind::Postgres, name) => Ok(name),
-        _ => Err(because(Reason::NotFound, "backups of kinds other than Postgres are under the path `data`")),
+        (kind, name) if kind.is_database() => Ok((kind, name)),
+        _ => {
+            Err(because(Reason::NotFound, "backups of kinds other than Postgres and MariaDB are under the path `data`"))
+        }
     }
 }
 
@@ -93,18 +95,18 @@ async fn delete(call: Call) -> Outcome<ResourceDeletion> {
 }
 
 async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
-    let name = database(&call)?;
-    addons::listing::backups(&open(&call, drop).await?, name).await
+    let (kind, name) = database(&call)?;
+    addons::listing::backups_of(&open(&call, drop).await?, kind, name).await
 }
 
 async fn back_up(call: Call) -> Outcome<BackupRequest> {
-    let name = database(&call)?;
-    Ok(BackupRequest { request: backups::ask_for(&open(&call, drop).await?, name).await? })
+    let (kind, name) = database(&call)?;
+    Ok(BackupRequest { request: backups::ask_for_one_of(&open(&call, drop).await?, kind, name).await? })
 }
 
 async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
-    let name = database(&call)?;
-    backups::restore(&open(&call, drop).await?, name, body).await
+    let (kind, name) = database(&call)?;
+    backups::restore_of(&open(&call, drop).await?, kind, name, body).await
 }
 
 async fn upgrade(call: Call, body: DatabaseUpgrade) -> Outcome<UpgradeRequest> {

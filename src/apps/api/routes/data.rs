@@ -57,14 +57,16 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 
 /// The volume or the add-on of the path.
 fn any(call: &Call) -> Outcome<(DataKind, &str)> {
-    let unknown = || because(Reason::NotFound, "kind: expected Volume, Postgres, Redis or ObjectBucket");
+    let unknown = || because(Reason::NotFound, "kind: expected Volume, Postgres, MariaDB, Redis or ObjectBucket");
     Ok((DataKind::named(call.parameter("kind")).ok_or_else(unknown)?, call.parameter("name")))
 }
 
 /// The same, unless it is a database.
 fn named(call: &Call) -> Outcome<(DataKind, &str)> {
     match any(call)? {
-        (DataKind::Postgres, _) => Err(because(Reason::NotFound, "Postgres backups are under the path `resources`")),
+        (kind @ (DataKind::Postgres | DataKind::MariaDb), _) => {
+            Err(because(Reason::NotFound, format!("{kind} backups are under the path `resources`")))
+        }
         other => Ok(other),
     }
 }

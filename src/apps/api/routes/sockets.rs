@@ -138,8 +138,8 @@ async fn server(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
 }
 
 async fn database(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
-    if named(call)?.0 != AddonKind::Postgres {
-        return Err(because(Reason::NotFound, "only Postgres add-ons have dumps"));
+    if !named(call)?.0.is_database() {
+        return Err(because(Reason::NotFound, "only Postgres and MariaDB add-ons have dumps"));
     }
     server(call, socket).await
 }
@@ -172,7 +172,8 @@ async fn export(call: Call, start: ExportStart, mut socket: Socket) -> Outcome<N
     match exec::exec(&ctx, (&server.pod, Some(server.container)), command, Input::None, &mut socket).await? {
         End::Code(0) => Ok(NoDetails {}),
         End::Code(code) => {
-            Err(failed(format!("pg_dump exited with code {code}")).hint("see the lines above for the cause"))
+            let program = if named(&call)?.0 == AddonKind::MariaDb { "mariadb-dump" } else { "pg_dump" };
+            Err(failed(format!("{program} exited with code {code}")).hint("see the lines above for the cause"))
         }
         End::NotStarted(_, why) => Err(failed(why)),
     }

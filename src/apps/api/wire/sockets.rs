@@ -39,7 +39,7 @@ pub struct CommandEnd {
     pub release: Option<u32>,
 }
 
-/// The formats of `pg_dump`.
+/// The formats of `pg_dump`. A MariaDB is always exported and imported as SQL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum DumpFormat {

@@ -11,8 +11,13 @@ async fn the_new_key_opens_a_copied_dump_and_log_and_a_wrong_identity_copies_not
     let folder = tempfile::tempdir().unwrap();
     let (root, operator) = (Place::folder(folder.path()), Identity::derive(&[1; 32]));
     let operators = vec![operator.recipient()];
-    let [from, to] =
-        ["old", "new"].map(|tag| Stored { project: "late".into(), tag: tag.into(), storage: None, name: "db".into() });
+    let [from, to] = ["old", "new"].map(|tag| Stored {
+        project: "late".into(),
+        tag: tag.into(),
+        storage: None,
+        name: "db".into(),
+        is_mariadb: false,
+    });
     let dumps = |data: &Stored| root.below(&data.folder()).unwrap();
     let log = |data: &Stored| root.below(&(data.log_folder().unwrap() + CHAIN)).unwrap();
     let seal = |bytes: &[u8]| {

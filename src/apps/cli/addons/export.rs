@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use clap::Args;
 use serde_json::json;
 
@@ -22,14 +22,18 @@ pub(in crate::cli) struct ExportArgs {
     format: Option<DumpFormat>,
 }
 
+/// Whether the name of a file promises a compression that no export has.
+pub(super) fn is_named_compressed(file: &Path) -> bool {
+    matches!(file.extension().and_then(|extension| extension.to_str()), Some("gz" | "bz2" | "xz" | "zst" | "zip"))
+}
+
 /// What the name of a file promises.
 fn format_of(file: &Path, given: Option<DumpFormat>) -> Outcome<DumpFormat> {
     match file.extension().and_then(|extension| extension.to_str()) {
-        Some("gz" | "bz2" | "xz" | "zst" | "zip") => Err(usage(format!("{} would not be compressed", file.display()))
-            .hint(
-                "use a file name such as db.dump, which gives a compact format, or write to - and pipe the output \
+        _ if is_named_compressed(file) => Err(usage(format!("{} would not be compressed", file.display())).hint(
+            "use a file name such as db.dump, which gives a compact format, or write to - and pipe the output \
                  to a compressor",
-            )),
+        )),
         Some("sql") => Ok(given.unwrap_or(DumpFormat::Plain)),
         _ => Ok(given.unwrap_or_default()),
     }
@@ -38,8 +42,13 @@ fn format_of(file: &Path, given: Option<DumpFormat>) -> Outcome<DumpFormat> {
 pub(super) async fn run(cli: &Cli, ExportArgs { name, file, format }: ExportArgs) -> Outcome {
     download::refuse_terminal(cli, &file, "a dump", "db.dump")?;
     let format = format_of(&file, format)?;
-    let call = cli.open().await?.call("exportDatabase", &[Postgres.name(), &name])?;
-    let Some(bytes) = download::save(cli, call, &ExportStart { format }, &file).await? else { return Ok(()) };
+    save(cli, (Postgres, &name), &file, format).await
+}
+
+/// Writes a dump of a database to a file.
+pub(super) async fn save(cli: &Cli, (kind, name): (AddonKind, &str), file: &Path, format: DumpFormat) -> Outcome {
+    let call = cli.open().await?.call("exportDatabase", &[kind.name(), name])?;
+    let Some(bytes) = download::save(cli, call, &ExportStart { format }, file).await? else { return Ok(()) };
     let text = format!("Exported {name} to {}, {}.", file.display(), bko_base::quantity::size(bytes));
     cli.show(&json!({"name": name, "file": file.to_string_lossy(), "format": format, "bytes": bytes}), &text)
 }

@@ -1,10 +1,10 @@
-//! `app pg import`, and the backups before and after it. Shell.
+//! `app pg import` and `app mariadb import`, and the backups before and after it. Shell.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bko_api_client::{Received, Session};
-use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::bindings::AddonKind;
 use clap::Args;
 use futures::TryStreamExt as _;
 use serde_json::json;
@@ -13,7 +13,7 @@ use crate::api::Backend;
 use crate::api::wire::{DumpFormat, ImportEnd, ImportStart};
 use crate::cli::remote;
 use crate::cli::session::Cli;
-use crate::ops::addons::import::{ALL_OR_NOTHING, Dump};
+use crate::ops::addons::import::{ALL_OR_NOTHING, Dump, EMPTY_OR_PARTIAL};
 use crate::ops::{Outcome, refused, usage};
 
 /// How long the backup before an import may take to begin.
@@ -33,21 +33,26 @@ pub(in crate::cli) struct ImportArgs {
     no_backup: bool,
 }
 
-pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
+pub(super) async fn run(cli: &Cli, kind: AddonKind, args: ImportArgs) -> Outcome {
     let (name, replace, no_backup) = (args.name, args.replace, args.no_backup);
-    let (app, dump) = (&cli.open().await?, open(&args.file)?);
+    let (app, dump) = (&cli.open().await?, open(kind, &args.file)?);
     let format = if dump.is_archive() { DumpFormat::Custom } else { DumpFormat::Plain };
     let mut session =
-        app.call("importDatabase", &[Postgres.name(), &name])?.connect(&ImportStart { format, replace }).await?;
+        app.call("importDatabase", &[kind.name(), &name])?.connect(&ImportStart { format, replace }).await?;
     // A database that cannot take the dump is not backed up for it.
     while !matches!(remote::next::<ImportEnd>(cli, &mut session).await?, Received::Ready(_)) {}
-    let backs_up = !no_backup && app.addon(Postgres, &name).await?.has_backup_location();
-    let before = if replace && backs_up { Some(back_up(cli, app, &name).await?) } else { None };
+    let backs_up = !no_backup && app.addon(kind, &name).await?.has_backup_location();
+    // A failed import would leave neither the old data nor the new.
+    if replace && !backs_up && !no_backup && kind == AddonKind::MariaDb {
+        let why = format!("the installation has no backup location, so {name} was not replaced");
+        return Err(refused(why).hint("export the database, and pass --no-backup"));
+    }
+    let before = if replace && backs_up { Some(back_up(cli, app, kind, &name).await?) } else { None };
     if replace && !backs_up && !no_backup {
         cli.say(&format!("warning: the installation has no backup location, so {name} is replaced without a backup"));
     }
-    let imported = remote::attend(session, async |session| send(cli, session, dump).await).await?;
-    let after = if backs_up { ask_for_backup(cli, app, &name).await } else { None };
+    let imported = remote::attend(session, async |session| send(cli, kind, session, dump).await).await?;
+    let after = if backs_up { ask_for_backup(cli, app, kind, &name).await } else { None };
     let size = bko_base::quantity::size(imported.bytes);
     let json = json!({
         "name": name, "bytes": imported.bytes, "warnings": imported.warnings,
@@ -57,7 +62,12 @@ pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
 }
 
 /// The dump is read, unpacked and checked on this machine, so the console holds no more of it than it passes on.
-async fn send(cli: &Cli, session: &mut Session, dump: Dump) -> Outcome<ImportEnd> {
+async fn send(cli: &Cli, kind: AddonKind, session: &mut Session, dump: Dump) -> Outcome<ImportEnd> {
+    let (after_fault, after_loss) = if kind == AddonKind::MariaDb {
+        (EMPTY_OR_PARTIAL, EMPTY_OR_PARTIAL)
+    } else {
+        ("nothing was changed", ALL_OR_NOTHING)
+    };
     let (input, mut chunks) = (session.input(), dump.chunks());
     let sent = async {
         while let Some(chunk) = chunks.try_next().await? {
@@ -76,23 +86,27 @@ async fn send(cli: &Cli, session: &mut Session, dump: Dump) -> Outcome<ImportEnd
         }
     };
     tokio::select! {
-        Err(fault) = sent => Err(fault.hint("nothing was changed")),
-        ended = ended => ended.map_err(|failure| if failure.hint.is_some() { failure } else { failure.hint(ALL_OR_NOTHING) }),
+        Err(fault) = sent => Err(fault.hint(after_fault)),
+        ended = ended => ended.map_err(|failure| {
+            if failure.hint.is_some() { failure } else { failure.hint(after_loss) }
+        }),
     }
 }
 
-fn open(path: &Path) -> Outcome<Dump> {
-    if path == Path::new("-") {
-        return Dump::open(std::io::stdin());
-    }
-    Dump::open(std::fs::File::open(path).map_err(|error| usage(format!("cannot read {}: {error}", path.display())))?)
+fn open(kind: AddonKind, path: &Path) -> Outcome<Dump> {
+    let input: Box<dyn std::io::Read + Send> = if path == Path::new("-") {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path).map_err(|error| usage(format!("cannot read {}: {error}", path.display())))?)
+    };
+    if kind == AddonKind::MariaDb { Dump::open_mysql(input) } else { Dump::open(input) }
 }
 
 /// Returns the name of a backup that is known to restore.
-async fn back_up(cli: &Cli, app: &Backend, name: &str) -> Outcome<String> {
+async fn back_up(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Outcome<String> {
     cli.say(&format!("Backing up {name} before it is replaced"));
     let hint = "nothing was imported; fix the backup, or pass --no-backup to replace the data without one";
-    let ended = async { app.until_backed_up(name, &app.back_up(name).await?, BACKUP_TIMEOUT).await };
+    let ended = async { app.until_dumped(kind, name, &app.back_up_of(kind, name).await?, BACKUP_TIMEOUT).await };
     let backup = ended.await.map_err(|failure| failure.hint(hint))?;
     if backup.phase != "Proved" {
         let why = backup.message.unwrap_or_default();
@@ -101,18 +115,20 @@ async fn back_up(cli: &Cli, app: &Backend, name: &str) -> Outcome<String> {
         ))
         .hint(hint));
     }
-    let way_back = format!("bko-install app pg restore {name} --backup {} --as NEW", backup.name);
+    let way_back = format!("bko-install app {} restore {name} --backup {} --as NEW", kind.verb(), backup.name);
     cli.say(&format!("Backup {} contains the current data of {name}. To restore it, run `{way_back}`", backup.name));
     Ok(backup.name)
 }
 
 /// Returns its request. The import is committed by now, so nothing here may fail it.
-async fn ask_for_backup(cli: &Cli, app: &Backend, name: &str) -> Option<String> {
-    let request = app.back_up(name).await.ok();
+async fn ask_for_backup(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Option<String> {
+    let (verb, request) = (kind.verb(), app.back_up_of(kind, name).await.ok());
     cli.say(&match request {
-        Some(_) => format!("A backup of the imported data has been requested. See `bko-install app pg backups {name}`"),
+        Some(_) => {
+            format!("A backup of the imported data has been requested. See `bko-install app {verb} backups {name}`")
+        }
         None => format!(
-            "warning: no backup of the imported data could be requested; run `bko-install app pg backup {name}`"
+            "warning: no backup of the imported data could be requested; run `bko-install app {verb} backup {name}`"
         ),
     });
     request

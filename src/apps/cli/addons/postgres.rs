@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bko_apps_core::api::{Backups, PostgresSpec, PostgresStatus};
-use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
@@ -182,21 +182,16 @@ impl PostgresVerb {
             }
             Self::Upgrade(args) => upgrade::run(cli, args).await,
             Self::Psql(args) => return args.run(cli, Postgres).await,
-            Self::Backups { name } => backups(cli, &name).await,
-            Self::Backup { name, wait } => back_up(cli, &name, &wait).await,
+            Self::Backups { name } => backups(cli, Postgres, &name).await,
+            Self::Backup { name, wait } => back_up(cli, Postgres, &name, &wait).await,
             Self::Restore(args) => {
                 let RestoreArgs { name, new, to, backup, skip_errors, version, storage, extension, switch, wait } =
                     args;
-                let (app, skip_errors) = (&cli.open().await?, skip_errors.then_some(true));
+                let skip_errors = skip_errors.then_some(true);
                 let restore = Restore { name: new, to, backup, version, storage, skip_errors, extensions: extension };
-                // Under its own name, the app has it already.
-                if switch && restore.name != name {
-                    switch::restore(cli, app, &name, restore, wait.timeout).await
-                } else {
-                    wait.show_ready(cli, app, app.restore(&name, restore).await?).await
-                }
+                run_restore(cli, (Postgres, &name), restore, switch, &wait).await
             }
-            Self::Import(args) => import::run(cli, args).await,
+            Self::Import(args) => import::run(cli, Postgres, args).await,
             Self::Export(args) => export::run(cli, args).await,
             Self::Shared(SharedVerb::Info { name }) => info(cli, &name).await,
             Self::Shared(verb) => verb.run(cli, Postgres).await,
@@ -237,23 +232,43 @@ fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {
     Ok(Some(text.trim().into()))
 }
 
-async fn backups(cli: &Cli, name: &str) -> Outcome {
+/// Restores a backup of a database, and with `switches` moves the app to the new one.
+pub(super) async fn run_restore(
+    cli: &Cli,
+    (kind, name): (AddonKind, &str),
+    restore: Restore,
+    switches: bool,
+    wait: &WaitArgs,
+) -> Outcome {
+    let app = &cli.open().await?;
+    // Under its own name, the app has it already.
+    if switches && restore.name != name {
+        switch::restore(cli, app, (kind, name), restore, wait.timeout).await
+    } else {
+        wait.show_ready(cli, app, app.restore_of(kind, name, restore).await?).await
+    }
+}
+
+pub(super) async fn backups(cli: &Cli, kind: AddonKind, name: &str) -> Outcome {
     let app = cli.open().await?;
-    let all = app.backups(name).await?;
+    let all = app.backups_of(kind, name).await?;
     // A deleted database has backups and no status.
-    if let Ok(database) = app.addon(Postgres, name).await {
+    if let Ok(database) = app.addon(kind, name).await {
         shown::schedule(&database).iter().for_each(|schedule| cli.say(&format!("Note: {schedule}")));
         shown::warning(&database).iter().for_each(|warning| cli.say(&format!("Warning: {warning}")));
     }
     cli.print(&all, &shown::backups(&all))
 }
 
-async fn back_up(cli: &Cli, name: &str, wait: &WaitArgs) -> Outcome {
+pub(super) async fn back_up(cli: &Cli, kind: AddonKind, name: &str, wait: &WaitArgs) -> Outcome {
     let app = &cli.open().await?;
-    let request = app.back_up(name).await?;
+    let request = app.back_up_of(kind, name).await?;
     if wait.no_wait {
-        return cli.print(&BackupRequest { request }, &format!("Requested. See `bko-install app pg backups {name}`."));
+        return cli.print(
+            &BackupRequest { request },
+            &format!("Requested. See `bko-install app {} backups {name}`.", kind.verb()),
+        );
     }
-    let backup = app.until_backed_up(name, &request, wait.timeout).await?;
+    let backup = app.until_dumped(kind, name, &request, wait.timeout).await?;
     show_finished(cli, name, backup)
 }

@@ -84,7 +84,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Restored", origin(addon)),
         ("Upgrade", condition(addon, bko_apps_addons_core::postgres::upgrade::CONDITION)),
         ("Backups", schedule(addon)),
-        ("Last good", (addon.kind == AddonKind::Postgres || schedule(addon).is_some()).then_some(proved)),
+        ("Last good", (addon.kind.is_database() || schedule(addon).is_some()).then_some(proved)),
         ("Log", condition(addon, "Log")),
         ("Restorable", restorable(addon)),
         ("Warning", warning(addon)),

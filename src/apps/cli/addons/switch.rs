@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::bindings::AddonKind;
 use bko_engine::cli::exit::Failure;
 
 use super::{disagreement, shown};
@@ -14,20 +14,26 @@ use crate::ops::addons::backups::Restore;
 use crate::ops::{Deploy, Order, Outcome, instant, refused, switches};
 
 /// The app is not touched until the new database holds the backup.
-pub(super) async fn restore(cli: &Cli, app: &Backend, old: &str, restore: Restore, limit: Duration) -> Outcome {
+pub(super) async fn restore(
+    cli: &Cli,
+    app: &Backend,
+    (kind, old): (AddonKind, &str),
+    restore: Restore,
+    limit: Duration,
+) -> Outcome {
     let (start, name) = (instant(), restore.name.clone());
-    refuse_what_cannot_move(app, old, &name).await?;
-    app.restore(old, restore).await?;
+    refuse_what_cannot_move(app, kind, old, &name).await?;
+    app.restore_of(kind, old, restore).await?;
     let rest = format!("once {name} is ready, `bko-install app attach {name} --replace {old}` switches the app to it");
     cli.say(&format!("The app stays on {old} while {name} is restored. If this command is stopped: {rest}"));
     let stays = |failure: Failure| {
         let hint = failure.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
         failure.hint(format!("{hint}the app stays on {old}, and {rest}"))
     };
-    let restored = app.until_ready(Postgres, &name, limit).await.map_err(stays)?;
+    let restored = app.until_ready(kind, &name, limit).await.map_err(stays)?;
     shown::origin(&restored).iter().for_each(|origin| cli.say(&format!("Restored {name}: {origin}")));
-    let order = Order::Replace { kind: Postgres, name: name.clone(), old: old.into() };
-    let said = disagreement::after(app, &order, format!("Attached Postgres {name} in place of {old}, {KEPT}"));
+    let order = Order::Replace { kind, name: name.clone(), old: old.into() };
+    let said = disagreement::after(app, &order, format!("Attached {kind} {name} in place of {old}, {KEPT}"));
     ChangeArgs::default().submit(cli, app, order, start, Some(&said)).await
 }
 
@@ -35,11 +41,11 @@ pub(super) async fn restore(cli: &Cli, app: &Backend, old: &str, restore: Restor
 pub(super) const KEPT: &str = "which keeps running and keeps its data";
 
 /// A restore may take hours, so what would stop the move is found out before it.
-async fn refuse_what_cannot_move(app: &Backend, old: &str, new: &str) -> Outcome {
-    if !app.addons().await?.iter().any(|one| one.attached && one.kind == Postgres && one.name == old) {
+async fn refuse_what_cannot_move(app: &Backend, kind: AddonKind, old: &str, new: &str) -> Outcome {
+    if !app.addons().await?.iter().any(|one| one.attached && one.kind == kind && one.name == old) {
         let old = bko_base::printable::line(old, 64);
         let hint = format!("restore without --switch, and run `bko-install app attach {new} --replace OLD`");
-        let why = format!("Postgres {old} is not attached to {}, so nothing was restored", app.name());
+        let why = format!("{kind} {old} is not attached to {}, so nothing was restored", app.name());
         return Err(refused(why).hint(hint));
     }
     let (info, releases) = tokio::try_join!(app.info(), app.releases())?;

@@ -89,9 +89,10 @@ fn project_of(metadata: &ObjectMeta) -> Option<&str> {
     metadata.namespace.as_deref()?.strip_prefix(&project::namespace(""))
 }
 
-fn kept_projects(Objects { apps, databases, volumes, stores, buckets }: &Objects) -> Vec<Item> {
+fn kept_projects(Objects { apps, databases, volumes, stores, buckets, mariadbs }: &Objects) -> Vec<Item> {
     let data = databases.iter().map(|it| &it.metadata).chain(volumes.iter().map(|it| &it.metadata));
     let data = data.chain(stores.iter().map(|it| &it.metadata)).chain(buckets.iter().map(|it| &it.metadata));
+    let data = data.chain(mariadbs.iter().map(|it| &it.metadata));
     let mut kept = BTreeSet::from_iter(data.filter(|it| it.deletion_timestamp.is_none()).filter_map(project_of));
     kept.retain(|name| apps.iter().all(|app| project_of(&app.metadata) != Some(*name)));
     let item = |app: &str| Item {
@@ -169,7 +170,14 @@ mod tests {
         let databases = [("shop", "db"), ("shop", "db18"), ("blog", "a"), ("blog", "b")]
             .map(|(app, name)| Arc::new(Postgres { metadata: metadata(app, name, 0), ..Postgres::default() }));
         let (apps, databases) = (vec![Arc::new(app)], databases.into());
-        let objects = Objects { apps, databases, volumes: Vec::new(), stores: Vec::new(), buckets: Vec::new() };
+        let objects = Objects {
+            apps,
+            databases,
+            volumes: Vec::new(),
+            stores: Vec::new(),
+            buckets: Vec::new(),
+            mariadbs: Vec::new(),
+        };
         let items = kept_projects(&objects).into_iter().chain(unattached_databases(&objects));
         let want = [
             "bko-install app destroy --delete-data --app blog",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{App, Binding, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{App, Binding, MariaDb, Postgres, Redis, Volume, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::disk::{Claim, Stop};
 use bko_apps_core::{preview, project, quantity};
@@ -93,6 +93,7 @@ pub(super) struct Claims {
     claims: Cache<PersistentVolumeClaim>,
     volumes: Cache<Volume>,
     postgres: Cache<Postgres>,
+    mariadbs: Cache<MariaDb>,
     redis: Cache<Redis>,
     quotas: Cache<ResourceQuota>,
     deployments: Cache<DeploymentOutline>,
@@ -105,18 +106,20 @@ impl Claims {
             claims: Cache::new(Source::of::<PersistentVolumeClaim>()),
             volumes: Cache::new(Source::of::<Volume>()),
             postgres: Cache::new(Source::of::<Postgres>()),
+            mariadbs: Cache::new(Source::of::<MariaDb>()),
             redis: Cache::new(Source::of::<Redis>()),
             quotas: Cache::new(Source::of::<ResourceQuota>()),
             deployments: Cache::new(Source { labels: Some(label::PROCESS.into()), ..Source::of::<Deployment>() }),
         }
     }
 
-    pub(super) fn watches(&self, client: &kube::Client) -> [Watch; 7] {
+    pub(super) fn watches(&self, client: &kube::Client) -> [Watch; 8] {
         [
             self.apps.watch(client, None),
             self.claims.watch(client, None),
             self.volumes.watch(client, None),
             self.postgres.watch(client, None),
+            self.mariadbs.watch(client, None),
             self.redis.watch(client, None),
             self.quotas.watch(client, None),
             self.deployments.watch(client, None),
@@ -165,6 +168,9 @@ impl Claims {
         let asked = match addon {
             Some((AddonKind::Postgres, name)) => {
                 self.postgres.get(namespace, name).and_then(|it| it.spec.storage.clone())
+            }
+            Some((AddonKind::MariaDb, name)) => {
+                self.mariadbs.get(namespace, name).and_then(|it| it.spec.storage.clone())
             }
             Some((AddonKind::Redis, name)) => self.redis.get(namespace, name).and_then(|it| it.spec.storage.clone()),
             Some((AddonKind::ObjectBucket, _)) | None => volume.as_ref().map(|volume| volume.spec.size.clone()),

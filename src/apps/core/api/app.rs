@@ -306,7 +306,7 @@ impl std::str::FromStr for Access {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Binding {
-    /// `Postgres`, `Redis` or `ObjectBucket`.
+    /// `Postgres`, `MariaDB`, `Redis` or `ObjectBucket`.
     pub kind: String,
     /// Its name.
     pub name: String,

@@ -4,7 +4,7 @@ use bko_workload::definition::Definition;
 use kube_core::CustomResourceExt as _;
 use serde_json::{Value, json};
 
-use super::{App, Build, LogDrain, ObjectBucket, Postgres, Redis, Rehearsal, Release, Volume};
+use super::{App, Build, LogDrain, MariaDb, ObjectBucket, Postgres, Redis, Rehearsal, Release, Volume};
 
 /// All kinds.
 pub fn installed() -> Vec<Value> {
@@ -13,7 +13,7 @@ pub fn installed() -> Vec<Value> {
         made.rule("spec", "self == oldSelf", "the spec cannot be changed: deploy again");
         all.push(made);
     }
-    for mut addon in [postgres(), redis(), bucket()] {
+    for mut addon in [postgres(), redis(), bucket(), mariadb()] {
         // An apply that takes the last field away leaves `null`, which the default replaces.
         addon.at("spec")["default"] = json!({});
         all.push(addon);
@@ -118,6 +118,19 @@ fn postgres() -> Definition {
          --version N`";
     database.rule("", &stays_chosen("version", ""), message);
     database.rule("", &stays_chosen("provider", "auto"), &format!("the provider cannot be changed: {way}"));
+    restorable(database)
+}
+
+fn mariadb() -> Definition {
+    let mut database = addon(Definition::new(MariaDb::crd()));
+    database.at("spec.version")["maxLength"] = json!(16);
+    database.at("status.version")["maxLength"] = json!(16);
+    let message = "the version cannot be changed: run `app mariadb restore NAME --as NEW --version VERSION`";
+    database.rule("", &stays_chosen("version", ""), message);
+    restorable(database)
+}
+
+fn restorable(mut database: Definition) -> Definition {
     database.rule(
         "",
         // From itself it only fills a database that is empty. The restore of a project asks for that.

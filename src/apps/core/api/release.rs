@@ -171,8 +171,11 @@ pub struct ReleaseStatus {
 /// The state of a database just before a release command.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 pub struct RestorePoint {
-    /// The Postgres.
+    /// The name of the database.
     pub database: String,
+    /// Its kind. Default: `Postgres`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
     /// The time of that state. Absent if the database has no restore point.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<MicroTime>,

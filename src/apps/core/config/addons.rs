@@ -15,6 +15,8 @@ pub struct Addons {
     pub postgres: Images,
     /// PostgreSQL as CloudNativePG wants it.
     pub cnpg: Images,
+    /// Stock MariaDB, by release series.
+    pub mariadb: Images,
     /// Stock Valkey.
     pub valkey: Images,
     /// Stock Redis.
@@ -43,6 +45,7 @@ impl Default for Addons {
         Self {
             postgres: images.postgres.clone(),
             cnpg: images.cnpg.clone(),
+            mariadb: images.mariadb.clone(),
             valkey: images.valkey.clone(),
             redis: images.redis.clone(),
             storage_class: String::new(),

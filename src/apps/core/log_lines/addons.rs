@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use crate::api::label;
 
 /// The labels that carry an add-on's name on its servers.
-pub const LABELS: [&str; 2] = [label::POSTGRES, label::REDIS];
+pub const LABELS: [&str; 3] = [label::POSTGRES, label::MARIADB, label::REDIS];
 const HIDDEN: &str = "***";
 
 /// The name of the add-on that a pod serves.

@@ -19,6 +19,7 @@ pub(crate) fn disk(wanted: Option<&str>) -> String {
 pub(crate) fn shrink_addon(kind: AddonKind, spec: &mut Map<String, Value>, config: &Config) {
     let least = match kind {
         AddonKind::Postgres => millis("128Mi"),
+        AddonKind::MariaDb => millis("256Mi"),
         AddonKind::Redis => millis("64Mi"),
         AddonKind::ObjectBucket => return,
     };
@@ -28,7 +29,7 @@ pub(crate) fn shrink_addon(kind: AddonKind, spec: &mut Map<String, Value>, confi
     spec.extend(smallest.map(|(name, _)| ("size".to_owned(), Value::from(name.as_str()))));
     // A cache has no disk, and the default disk of a persistent store is small enough.
     let storage = spec.get("storage").and_then(Value::as_str);
-    if kind == AddonKind::Postgres || storage.is_some() {
+    if kind.is_database() || storage.is_some() {
         let storage = disk(storage);
         spec.insert("storage".into(), storage.into());
     }

@@ -54,19 +54,19 @@ fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obst
     }
     let (mut points, mut waiting, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     for binding in release.spec.bindings.iter().filter(|binding| seen.insert((&binding.kind, &binding.name))) {
-        let point = match binding.addon_kind() {
-            Some(AddonKind::Postgres) => point(pass, release, bindings::addon(pass, binding)),
-            // These have no schema for a release command to migrate.
-            Some(AddonKind::Redis | AddonKind::ObjectBucket) | None => continue,
-        };
-        match point {
-            Ok(point) => points.push(RestorePoint { database: binding.name.clone(), ..point }),
-            Err(Lack::Dumping) => waiting.push(binding.name.clone()),
-            Err(Lack::NotReady) => waiting.push(format!("{} (which is not ready)", binding.name)),
+        // Other add-ons have no schema for a release command to migrate.
+        let Some(kind) = binding.addon_kind().filter(|kind| kind.is_database()) else { continue };
+        match point(pass, release, bindings::addon(pass, binding)) {
+            Ok(point) => {
+                let kind = (kind != AddonKind::Postgres).then(|| kind.to_string());
+                points.push(RestorePoint { database: binding.name.clone(), kind, ..point });
+            }
+            Err(Lack::Dumping) => waiting.push((kind, binding.name.clone())),
+            Err(Lack::NotReady) => waiting.push((kind, format!("{} (which is not ready)", binding.name))),
             Err(Lack::Failed(why)) => {
                 let name = &binding.name;
                 let message =
-                    format!("the release command was not run, since Postgres {name} has no restore point: {why}");
+                    format!("the release command was not run, since {kind} {name} has no restore point: {why}");
                 return Err(Obstacle::Failed(Problem::new("RestorePointFailed", message)));
             }
         }
@@ -74,16 +74,25 @@ fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obst
     if waiting.is_empty() {
         return Ok(points);
     }
-    let (number, names) = (release.spec.number, waiting.join(" and "));
-    let message = format!(
-        "v{number} is waiting for a backup of Postgres {names}, which is the restore point for its release command"
-    );
+    let (number, names) = (release.spec.number, listed(&waiting));
+    let message =
+        format!("v{number} is waiting for a backup of {names}, which is the restore point for its release command");
     Err(Obstacle::Waiting(message))
+}
+
+/// Names databases, such as `Postgres a and b and MariaDB c`.
+fn listed(databases: &[(AddonKind, String)]) -> String {
+    let of_one_kind = |group: &[(AddonKind, String)]| {
+        let names = Vec::from_iter(group.iter().map(|(_, name)| name.as_str())).join(" and ");
+        format!("{} {names}", group[0].0)
+    };
+    Vec::from_iter(databases.chunk_by(|one, next| one.0 == next.0).map(of_one_kind)).join(" and ")
 }
 
 /// A point without a time says why the release command may run without one.
 fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Result<RestorePoint, Lack> {
     let missing = |why: &str| Ok(RestorePoint { missing: Some(why.into()), ..RestorePoint::default() });
+    // A MariaDB has a subset of these fields.
     let decoded = addon.and_then(|addon| Some((addon, json::from_value::<Postgres>(&addon.object).ok()?)));
     let Some((addon, Postgres { metadata, spec, status })) = decoded else {
         return missing("the database was not found");
@@ -133,8 +142,8 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Resul
 pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
     let (points, number) = (release.restore_points(), release.spec.number);
     points.first()?;
-    let names = Vec::from_iter(points.iter().map(|point| point.database.as_str())).join(" and ");
-    let mut said = vec![format!("Postgres {names} may be partly migrated")];
+    let names = listed(&Vec::from_iter(points.iter().map(|point| (point.addon_kind(), point.database.clone()))));
+    let mut said = vec![format!("{names} may be partly migrated")];
     let has_point = |release: &Release| release.restore_points().iter().any(|point| point.time.is_some());
     let back = |number: u32| format!("`bko-install app rollback --data-before v{number}`");
     if let Some(live) = pass.status.live_release {
@@ -158,6 +167,8 @@ pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
             commands.map(|command| format!("{command} creates a database with the data from just before the command")),
         );
     }
-    said.extend(points.iter().filter(|point| point.time.is_none()).map(|point| format!("Postgres {point}")));
+    said.extend(
+        points.iter().filter(|point| point.time.is_none()).map(|point| format!("{} {point}", point.addon_kind())),
+    );
     Some(said.join("; "))
 }

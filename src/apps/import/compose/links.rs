@@ -13,7 +13,7 @@ mod address;
 /// The ends of names, and the variable of the add-on that each means. The longer end comes first.
 fn fields(kind: AddonKind) -> &'static [(&'static str, &'static str)] {
     match kind {
-        AddonKind::Postgres => &[
+        AddonKind::Postgres | AddonKind::MariaDb => &[
             ("PASSWORD PASSWD PASS PWD", "PASSWORD"),
             ("USERNAME USER_NAME USER", "USER"),
             ("DATABASE_NAME DB_NAME DBNAME DATABASE DB NAME", "NAME"),
@@ -33,6 +33,7 @@ fn fields(kind: AddonKind) -> &'static [(&'static str, &'static str)] {
 fn is_about(kind: AddonKind, word: &str) -> bool {
     let words = match kind {
         AddonKind::Postgres => "POSTGRES POSTGRESQL PG PSQL SQL DB DATABASE",
+        AddonKind::MariaDb => "MARIADB MYSQL SQL DB DATABASE",
         AddonKind::Redis => "REDIS VALKEY",
         AddonKind::ObjectBucket => "S3 MINIO AWS STORAGE",
     };

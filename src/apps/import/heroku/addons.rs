@@ -33,7 +33,7 @@ pub(super) fn read(list: &Node<'_>, plan: &mut Plan) {
         let prefix = addon.get("as").text().map_or_else(|| usual.to_owned(), |name| name.to_ascii_uppercase());
         let name = match kind {
             _ if prefix != usual || usual.starts_with("REDIS") && usual != "REDIS" => prefix.as_str(),
-            Postgres => "db",
+            Postgres | AddonKind::MariaDb => "db",
             Redis => "redis",
             ObjectBucket => "files",
         };
@@ -46,8 +46,8 @@ pub(super) fn read(list: &Node<'_>, plan: &mut Plan) {
         let verb = kind.verb();
         addon.get("options").leave(&format!("to choose its options, run `bko-install app {verb} create {name}` first"));
         match kind {
-            Postgres => {
-                from.remark(&format!("the database {name} starts empty; `bko-install app pg import` loads a dump"))
+            Postgres | AddonKind::MariaDb => {
+                from.remark(&format!("the database {name} starts empty; `bko-install app {verb} import` loads a dump"))
             }
             Redis => {}
             ObjectBucket => from.remark(&format!(

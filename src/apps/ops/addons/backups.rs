@@ -5,7 +5,7 @@ use bko_apps_addons_core::dump::listing::{Listing, MOST, MOST_OF_LOGS};
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{dump, names, postgres};
 use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, RESTORED, Recovery, annotation};
-use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_base::clock::Clock;
 use bko_base::{condition, point_in_time};
 use jiff::{SignedDuration, Timestamp};
@@ -54,15 +54,26 @@ impl Resource {
 
 /// Asks for a backup. Returns the `request` that it will have.
 pub async fn ask_for(ctx: &Context, name: &str) -> Outcome<String> {
+    ask_for_one_of(ctx, Postgres, name).await
+}
+
+/// The same for a database of either kind.
+pub(crate) async fn ask_for_one_of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<String> {
     let request = uuid()?;
-    existing(ctx, Postgres, name).await?;
-    annotate(ctx, Postgres, name, annotation::BACKUP_AT, Some(&request)).await?;
+    existing(ctx, kind, name).await?;
+    annotate(ctx, kind, name, annotation::BACKUP_AT, Some(&request)).await?;
     Ok(request)
 }
 
 /// Makes a new database of a backup of `from`, which may have been deleted. One that still waits for its own data
 /// takes that backup itself.
 pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Resource> {
+    restore_of(ctx, Postgres, from, restore).await
+}
+
+/// The same for a database of either kind. The fields of a MariaDB are a subset of those of a Postgres.
+pub(crate) async fn restore_of(ctx: &Context, kind: AddonKind, from: &str, restore: Restore) -> Outcome<Resource> {
+    let verb = kind.verb();
     let Restore { name, to, backup, version, storage, skip_errors, extensions } = restore;
     names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
     if to.is_some() && backup.is_some() {
@@ -70,11 +81,11 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     }
     if backup.as_ref().is_some_and(|name| dump::begun(name).is_none()) {
         let failure = usage("backup: expected a name such as 20260301-020000");
-        return Err(failure.hint(format!("list the backups with `bko-install app pg backups {from}`")));
+        return Err(failure.hint(format!("list the backups with `bko-install app {verb} backups {from}`")));
     }
     let time = to.map(|text| point_in_time::parse(&text, Clock::default().now())).transpose();
     let time = time.map_err(|why| usage(format!("to: {why}")))?;
-    let old = find(ctx, Postgres, from).await?.map(|old| Resource::new(Postgres, &old, &[]));
+    let old = find(ctx, kind, from).await?.map(|old| Resource::new(kind, &old, &[]));
     let is_in_place = old.is_some() && name == from;
     let (old, status): (PostgresSpec, PostgresStatus) =
         old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
@@ -84,32 +95,35 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     }
     if is_in_place && (version.is_some() || storage.is_some() || !extensions.is_empty()) {
         let failure = usage(format!("{name} already exists, so you can only choose which backup is restored into it"));
-        return Err(failure.hint(format!("change its disk and its extensions with `bko-install app pg update {name}`")));
+        return Err(
+            failure.hint(format!("change its disk and its extensions with `bko-install app {verb} update {name}`"))
+        );
     }
     // That try might succeed, and pass for the one that was asked for.
     if is_in_place && status.addon.phase.as_deref() == Some("Restoring") {
         let failure = because(Reason::Refused, format!("{name} is being restored"));
         return Err(failure
-            .hint(format!("wait for the restore to finish; `bko-install app pg info {name}` shows its progress")));
+            .hint(format!("wait for the restore to finish; `bko-install app {verb} info {name}` shows its progress")));
     }
     // A restore onto kept data fails, and under its own name that would pass for the backup. The Secret stays with it.
     names::check(&name).map_err(|why| usage(format!("name: {why}")))?;
-    let has_secret = ctx.get::<Secret>(&names::postgres_secret(&name)).await?.is_some();
-    if has_secret && find(ctx, Postgres, &name).await?.is_none() {
+    let has_secret = ctx.get::<Secret>(&names::database_secret(kind, &name)).await?.is_some();
+    if has_secret && find(ctx, kind, &name).await?.is_none() {
         let failure = because(
             Reason::Refused,
             format!("the disk of the deleted database {name} still exists, and a restore never overwrites data"),
         );
-        let cure =
-            format!("choose another name, or get the data on that disk back with `bko-install app pg create {name}`");
+        let cure = format!(
+            "choose another name, or get the data on that disk back with `bko-install app {verb} create {name}`"
+        );
         return Err(failure.hint(cure));
     }
-    refuse_what_cannot_be_found(ctx, from, backup.as_deref(), &status.backups).await?;
-    refuse_what_the_location_lacks(ctx, from, time).await?;
+    refuse_what_cannot_be_found(ctx, kind, from, backup.as_deref(), &status.backups).await?;
+    refuse_what_the_location_lacks(ctx, kind, from, time).await?;
     if is_in_place {
         let recovery = json!({"backup": backup, "targetTime": time, "skipErrors": skip_errors});
-        patch(ctx, Postgres, from, json!({"spec": {"recovery": recovery}})).await?;
-        return get(ctx, Postgres, from).await;
+        patch(ctx, kind, from, json!({"spec": {"recovery": recovery}})).await?;
+        return get(ctx, kind, from).await;
     }
     let provider = Provider::named(status.provider.as_deref());
     let mut version = version.or(status.version).or(old.version);
@@ -127,7 +141,7 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         backups: old.backups,
         ..PostgresSpec::default()
     };
-    spec::create(ctx, Postgres, &name, Wanted::from_spec(&spec)).await
+    spec::create(ctx, kind, &name, Wanted::from_spec(&spec)).await
 }
 
 /// Whether it is yet to be filled from its own backups, as after a restore of the cluster.
@@ -149,6 +163,7 @@ pub(crate) fn with_extensions(mut all: Vec<String>, more: &[String]) -> Vec<Stri
 /// What is certain without a look at the place for backups.
 async fn refuse_what_cannot_be_found(
     ctx: &Context,
+    kind: AddonKind,
     from: &str,
     backup: Option<&str>,
     listed: &[DatabaseBackup],
@@ -166,27 +181,39 @@ async fn refuse_what_cannot_be_found(
         return Err(refusal("this project has no verified backup").hint(hint));
     }
     let Some(name) = backup.filter(|name| is_ruled_out(name, listed)) else { return Ok(()) };
-    let hint = format!("list the backups with `bko-install app pg backups {from}`");
+    let hint = format!("list the backups with `bko-install app {} backups {from}`", kind.verb());
     Err(refusal(&format!("{from} has no verified backup {name}")).hint(hint))
 }
 
 /// Without a listing of this moment, the Job finds out.
-async fn refuse_what_the_location_lacks(ctx: &Context, from: &str, time: Option<Timestamp>) -> Outcome {
+async fn refuse_what_the_location_lacks(
+    ctx: &Context,
+    kind: AddonKind,
+    from: &str,
+    time: Option<Timestamp>,
+) -> Outcome {
     let is_answered = listing::refresh(ctx).await.is_some();
     let (listed, warning) = listing::current(ctx).await;
-    let lacking = lack(&listed, from, time, timestamp()).filter(|_| is_answered && warning.is_none());
+    let lacking =
+        lack(&listed.of_kind(kind), kind, from, time, timestamp()).filter(|_| is_answered && warning.is_none());
     let Some((why, hint)) = lacking else { return Ok(()) };
     Err(because(Reason::Refused, format!("{why}, so no database was created")).hint(hint))
 }
 
 /// Why nothing that is listed can be the state of a database at a time, and a hint.
-fn lack(listed: &Listing, from: &str, time: Option<Timestamp>, now: Timestamp) -> Option<(String, String)> {
+fn lack(
+    listed: &Listing,
+    kind: AddonKind,
+    from: &str,
+    time: Option<Timestamp>,
+    now: Timestamp,
+) -> Option<(String, String)> {
     let (dumps, log) = (listed.databases.get(from).map_or(&[][..], Vec::as_slice), listed.logs.get(from));
     // A listing that is full may have left it out.
     let is_full = dumps.len() >= MOST / listed.databases.len().max(1) || listed.logs.len() >= MOST_OF_LOGS.0;
     if dumps.is_empty() && log.is_none() && !is_full {
         let hint = match Vec::from_iter(listed.databases.keys().take(20).map(String::as_str)).join(", ") {
-            names if names.is_empty() => "take a backup with `bko-install app pg backup NAME`".into(),
+            names if names.is_empty() => format!("take a backup with `bko-install app {} backup NAME`", kind.verb()),
             names => format!("the backup location has backups of {names}"),
         };
         return Some((NO_BACKUP.into(), hint));
@@ -223,7 +250,7 @@ mod tests {
         let listed: Listing = bko_base::json::from_value(&listed).unwrap();
         let hint = |from: &str, hour: Option<u8>| {
             let time = hour.map(|hour| at(hour).parse().unwrap());
-            lack(&listed, from, time, at(10).parse().unwrap()).map(|(_, hint)| hint)
+            lack(&listed, Postgres, from, time, at(10).parse().unwrap()).map(|(_, hint)| hint)
         };
         assert_eq!(hint("bd", None).unwrap(), "the backup location has backups of db, dumped");
         assert_eq!(hint("db", Some(11)).unwrap(), "it is now 2026-03-01T10:00:00Z");

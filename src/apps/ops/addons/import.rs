@@ -1,5 +1,6 @@
-//! Loads a dump into a database, in one transaction and as it is read. Shell.
+//! Loads a dump into a database, as it is read. PostgreSQL does that in one transaction. Shell.
 
+mod mysql;
 mod protocol;
 mod script;
 mod session;
@@ -7,6 +8,7 @@ mod session;
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
 use std::time::Duration;
 
+use bko_apps_core::bindings::AddonKind;
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -15,7 +17,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, 
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use self::protocol::{Answer, FAILED};
+use self::mysql::Translator;
+use self::protocol::{Answer, COMMITTED, FAILED};
 use self::script::Script;
 use super::server::Server;
 use crate::ops::context::{Context, Failure, Outcome, failed, usage};
@@ -25,7 +28,11 @@ use crate::ops::exec::Channels;
 /// The hint for an import whose end is not known.
 pub(crate) const ALL_OR_NOTHING: &str = "the import is one transaction, so the database has either all of the dump or none of it; check which, and \
          try again if needed";
+/// The same for a MariaDB.
+pub(crate) const EMPTY_OR_PARTIAL: &str = "MariaDB cannot take back a part of an import, so the database is emptied \
+    again once a load has failed; fix the cause, and import the dump with --replace";
 const LOAD: &str = include_str!("import/import.sh");
+const LOAD_MARIADB: &str = include_str!("import/mariadb.sh");
 const CHUNK: usize = 64 << 10;
 /// Bytes between two reports of progress.
 const STRIDE: u64 = 64 << 20;
@@ -39,6 +46,8 @@ type Chunks = BoxStream<'static, Outcome<Bytes>>;
 pub struct Dump {
     input: Input,
     is_archive: bool,
+    /// Whether it is of MySQL or MariaDB.
+    is_mysql: bool,
 }
 
 /// An import that is committed.
@@ -56,6 +65,15 @@ fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
     Ok((start.clone(), Box::new(Read::chain(Cursor::new(start), input))))
 }
 
+/// The first bytes and all of the input, without gzip.
+fn unpack(input: Input) -> Outcome<(Vec<u8>, Input)> {
+    let (start, input) = peek(input).map_err(unreadable)?;
+    if start.starts_with(&[0x1f, 0x8b]) {
+        return peek(Box::new(MultiGzDecoder::new(input))).map_err(unreadable);
+    }
+    Ok((start, input))
+}
+
 fn unreadable(error: io::Error) -> Failure {
     usage(format!("cannot read the dump: {error}"))
 }
@@ -63,10 +81,7 @@ fn unreadable(error: io::Error) -> Failure {
 impl Dump {
     /// An archive of `pg_dump -Fc` or SQL, with or without gzip. It blocks until the first bytes are there.
     pub fn open(input: impl Read + Send + 'static) -> Outcome<Self> {
-        let (mut start, mut input) = peek(Box::new(input)).map_err(unreadable)?;
-        if start.starts_with(&[0x1f, 0x8b]) {
-            (start, input) = peek(Box::new(MultiGzDecoder::new(input))).map_err(unreadable)?;
-        }
+        let (start, input) = unpack(Box::new(input))?;
         let is_archive = start.starts_with(b"PGDMP");
         if !is_archive && (start.is_empty() || start.contains(&0)) {
             let failure = usage("the dump is empty, or is neither SQL nor an archive in the custom format");
@@ -74,7 +89,18 @@ impl Dump {
                 failure.hint("create a dump with `pg_dump --format=custom`; gzip is the only supported compression")
             );
         }
-        Ok(Self { input, is_archive })
+        Ok(Self { input, is_archive, is_mysql: false })
+    }
+
+    /// The SQL of `mysqldump` or `mariadb-dump`, with or without gzip. It blocks until the first bytes are there.
+    pub fn open_mysql(input: impl Read + Send + 'static) -> Outcome<Self> {
+        let (start, input) = unpack(Box::new(input))?;
+        if start.is_empty() || start.contains(&0) {
+            let hint = "create a dump with `mysqldump --single-transaction --routines --events DATABASE`; gzip is the \
+                only supported compression, and UTF-16 must be converted to UTF-8";
+            return Err(usage("the dump is empty, or is not SQL").hint(hint));
+        }
+        Ok(Self { input, is_archive: false, is_mysql: true })
     }
 
     pub(crate) fn is_archive(&self) -> bool {
@@ -82,13 +108,17 @@ impl Dump {
     }
 
     /// Reads in a thread, since the runtime would wait for a read of its own. Only a whole dump ends without a fault.
-    pub(crate) fn chunks(self) -> Chunks {
+    pub fn chunks(self) -> Chunks {
         let (sender, chunks) = mpsc::channel(4);
         std::thread::spawn(move || {
             let mut input = BufReader::with_capacity(CHUNK, self.input);
             let mut script = (!self.is_archive).then(Script::default);
+            let mut translator = self.is_mysql.then(Translator::default);
             loop {
-                let read = next(&mut input, script.as_mut());
+                let read = match &mut translator {
+                    Some(translator) => translator.chunk(&mut input, CHUNK).map_err(usage),
+                    None => next(&mut input, script.as_mut()),
+                };
                 let is_last = !matches!(read, Ok((_, false)));
                 if sender.blocking_send(read).is_err() || is_last {
                     return;
@@ -152,6 +182,14 @@ pub(crate) async fn load_chunks(
     let Exchange { sent, fault, answer, errors, has_ended } =
         exchange(ctx, server, chunks, is_archive, replace).await?;
     let Answer { is_committed, is_analyzed, notices, mut warnings } = answer;
+    if server.kind == AddonKind::MariaDb {
+        return match fault {
+            _ if is_committed => Ok(Imported { bytes: sent, warnings }),
+            Some(fault) => Err(fault.hint(EMPTY_OR_PARTIAL)),
+            None if has_ended => Err(failed("the import failed").hint(mysql::hint(&errors))),
+            None => Err(failed(format!("the connection to pod {} was lost", server.pod)).hint(EMPTY_OR_PARTIAL)),
+        };
+    }
     if !is_committed {
         return Err(match fault {
             Some(fault) => fault.hint("nothing was changed"),
@@ -185,8 +223,15 @@ async fn exchange(
     is_archive: bool,
     replace: bool,
 ) -> Outcome<Exchange> {
-    let (format, after_commit) = (if is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
-    let command = server.script(LOAD, vec![format.into(), after_commit.clone(), FAILED.into()]);
+    let (command, begin, chunks) = if server.kind == AddonKind::MariaDb {
+        let command = server.script(LOAD_MARIADB, vec![replace.to_string(), COMMITTED.into(), FAILED.into()]);
+        let end = format!("UNLOCK TABLES; SELECT '{COMMITTED}';\n");
+        (command, String::new(), committed(chunks, false, &end))
+    } else {
+        let (format, after_commit) = (if is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
+        let command = server.script(LOAD, vec![format.into(), after_commit.clone(), FAILED.into()]);
+        (command, protocol::begin(replace), committed(chunks, is_archive, &after_commit))
+    };
     let params = AttachParams::default().container(&server.container).stdin(true);
     let Channels { mut stdin, stdout, stderr, status, connection: _connection, .. } =
         Channels::open(ctx, &server.pod, Some(command), &params).await?;
@@ -194,8 +239,6 @@ async fn exchange(
     let given_up = CancellationToken::new();
     let status = {
         let feeding = async {
-            let begin = protocol::begin(replace);
-            let chunks = committed(chunks, is_archive, &after_commit);
             let fed = given_up.run_until_cancelled(feed(ctx, &begin, chunks, &mut stdin, &mut sent));
             fault = fed.await.and_then(Result::err);
             // Dropping it would not end the input. After a fault, that end makes the pod take back what it has loaded.

@@ -8,7 +8,7 @@ use bko_apps_addons_core::dump::log::Span;
 use bko_apps_addons_core::dump::{PROVED, SEED_SECRET};
 use bko_apps_addons_core::postgres::LOG;
 use bko_apps_core::api::{AddonStatus, App, DatabaseBackup};
-use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_base::{condition, json};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -39,22 +39,28 @@ pub(crate) struct Restorable {
 
 /// Has the location read again, and returns the backups of a database, which may have been deleted.
 pub async fn backups(ctx: &Context, name: &str) -> Outcome<Vec<DatabaseBackup>> {
+    backups_of(ctx, Postgres, name).await
+}
+
+/// The same for a database of either kind.
+pub(crate) async fn backups_of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Vec<DatabaseBackup>> {
     let is_answered = refresh(ctx).await.is_some();
     let (listing, warning) = current(ctx).await;
-    if let Some(database) = find(ctx, Postgres, name).await? {
-        return Ok(listing.backups(name, Resource::new(Postgres, &database, &[]).backups()));
+    let listing = listing.of_kind(kind);
+    if let Some(database) = find(ctx, kind, name).await? {
+        return Ok(listing.backups(name, Resource::new(kind, &database, &[]).backups()));
     }
     match (listing.databases.get(name), warning.filter(|_| !is_answered || listing.problem.is_some())) {
         // No status could carry the warning.
         (_, Some(why)) => {
             let name = bko_base::printable::line(name, 64);
-            Err(failed(format!("Postgres \"{name}\" does not exist, and its backups cannot be listed: {why}")))
+            Err(failed(format!("{kind} \"{name}\" does not exist, and its backups cannot be listed: {why}")))
         }
         (Some(dumps), None) => Ok(dumps.clone()),
-        (None, None) if listing.databases.is_empty() => Err(absent(Postgres, name)),
+        (None, None) if listing.databases.is_empty() => Err(absent(kind, name)),
         (None, None) => {
             let names = Vec::from_iter(listing.databases.keys().take(20).map(String::as_str));
-            Err(absent(Postgres, name).hint(format!("the backup location has backups of {}", names.join(", "))))
+            Err(absent(kind, name).hint(format!("the backup location has backups of {}", names.join(", "))))
         }
     }
 }
@@ -62,6 +68,7 @@ pub async fn backups(ctx: &Context, name: &str) -> Outcome<Vec<DatabaseBackup>> 
 /// Puts the last listing into the status of a database, which by itself knows only the backups of this one object.
 pub(super) async fn complete(ctx: &Context, mut database: Resource) -> Resource {
     let (listing, warning) = current(ctx).await;
+    let listing = listing.of_kind(database.kind);
     if listing.listed_at.is_some() {
         let all = listing.backups(&database.name, database.backups());
         match all.iter().find(|backup| backup.phase == PROVED) {

@@ -1,5 +1,6 @@
 //! Where the client of an add-on runs: in the pod of its server, which signs it in. Shell.
 
+use bko_apps_addons_core::mariadb::{DUMP_ARGUMENTS, LOCAL_ARGUMENTS};
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::redis;
 use bko_apps_core::api::{AddonStatus, PostgresSpec, PostgresStatus};
@@ -22,7 +23,9 @@ pub struct Server {
     pub pod: String,
     /// Its name there.
     pub container: String,
-    /// `psql`, `valkey-cli` or `redis-cli`.
+    /// The kind of its add-on.
+    pub(super) kind: AddonKind,
+    /// `psql`, `mariadb`, `valkey-cli` or `redis-cli`.
     client: &'static str,
     /// What a script begins with.
     prelude: &'static str,
@@ -71,11 +74,12 @@ impl Server {
         ctx.may_stream("exec").await?;
         let client = match kind {
             AddonKind::Postgres => "psql",
+            AddonKind::MariaDb => "mariadb",
             AddonKind::Redis if redis::engine(&addon.spec_as()) == "redis" => "redis-cli",
             AddonKind::Redis => "valkey-cli",
             AddonKind::ObjectBucket => return Err(no_server(kind)),
         };
-        let server = Self { pod: kind.pod(name), container: kind.container(), client, prelude: "" };
+        let server = Self { pod: kind.pod(name), container: kind.container(), kind, client, prelude: "" };
         if provider != Some(Provider::Cnpg) {
             return Ok(server);
         }
@@ -88,11 +92,21 @@ impl Server {
     /// The command that starts its client with these arguments.
     pub fn client(&self, arguments: Vec<String>) -> Vec<String> {
         // The server's home is read-only.
+        if self.kind == AddonKind::MariaDb {
+            let options = "--default-character-set=utf8mb4 --database=app";
+            let script = format!("MYSQL_HISTFILE=/dev/null exec mariadb {LOCAL_ARGUMENTS} {options} \"$@\"");
+            return self.script(&script, arguments);
+        }
         self.script(&format!("PSQL_HISTORY=/dev/null exec {} \"$@\"", self.client), arguments)
     }
 
     /// The command that writes a dump in a format of `pg_dump`. The built-in server has a user who sees every row.
+    /// A MariaDB has only one format.
     pub(crate) fn dump(&self, format: &str) -> Vec<String> {
+        if self.kind == AddonKind::MariaDb {
+            let script = format!("exec mariadb-dump {LOCAL_ARGUMENTS} \"$@\"");
+            return self.script(&script, DUMP_ARGUMENTS.map(String::from).into());
+        }
         let user = self.prelude.is_empty().then(|| "--username=bko_dump".to_owned());
         self.script("exec pg_dump \"$@\"", user.into_iter().chain([format!("--format={format}")]).collect())
     }

@@ -3,9 +3,9 @@
 use bko_apps_addons_core::bucket::browsers;
 use bko_apps_addons_core::dump::job::{BACKUP_URL, CA};
 use bko_apps_addons_core::postgres::Provider;
-use bko_apps_addons_core::{names, postgres, redis, volume_backups};
+use bko_apps_addons_core::{mariadb, names, postgres, redis, volume_backups};
 use bko_apps_core::api::{
-    Binding, DataBackups, ObjectBucketSpec, PostgresSpec, RedisSpec, SecretName, annotation, label,
+    Binding, DataBackups, MariaDbSpec, ObjectBucketSpec, PostgresSpec, RedisSpec, SecretName, annotation, label,
 };
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
@@ -90,6 +90,7 @@ fn wants_backups(addon: &Resource) -> bool {
     let is_enabled = |backups: Option<DataBackups>| backups.unwrap_or_default().enabled != Some(false);
     match addon.kind {
         AddonKind::Postgres => addon.spec_as::<PostgresSpec>().url_from.is_none(),
+        AddonKind::MariaDb => true,
         AddonKind::Redis => {
             let spec: RedisSpec = addon.spec_as();
             spec.persistent && is_enabled(spec.backups)
@@ -187,6 +188,10 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
         AddonKind::Postgres => strict::read(&said).and_then(|spec: PostgresSpec| {
             spec.backups.iter().try_for_each(postgres::check_backups)?;
             Ok(config.and_then(|it| postgres::check(&spec, it).err()))
+        }),
+        AddonKind::MariaDb => strict::read(&said).and_then(|spec: MariaDbSpec| {
+            spec.backups.iter().try_for_each(postgres::check_backups)?;
+            Ok(config.and_then(|it| mariadb::check(&spec, it).err()))
         }),
         AddonKind::Redis => strict::read(&said).and_then(|spec: RedisSpec| {
             spec.backups.iter().try_for_each(volume_backups::check)?;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::DatabaseBackup;
-use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_base::elapsed;
 use jiff::Timestamp;
 
@@ -15,22 +14,23 @@ pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<
     let Ok(Some(release)) = ctx.release(Some(failed)).await else { return Vec::new() };
     let now = timestamp();
     let began = release.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
-    let databases = release.spec.bindings.iter().filter(|binding| binding.addon_kind() == Some(Postgres));
+    let addons = release.spec.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name)));
     let mut all = Vec::new();
-    for name in BTreeSet::from_iter(databases.map(|binding| &binding.name)) {
-        let point = release.restore_points().iter().find(|point| point.database == *name);
+    for (kind, name) in BTreeSet::from_iter(addons.filter(|(kind, _)| kind.is_database())) {
+        let verb = kind.verb();
+        let point = release.restore_points().iter().find(|point| point.addon_kind() == kind && point.database == *name);
         if point.is_some_and(|point| point.time.is_some()) {
             continue;
         }
-        let way_back = match addons::get(ctx, Postgres, name).await {
-            Ok(database) => way_back(name, &database.backups(), (began, now), live),
-            Err(_) => format!("`bko-install app pg backups {name}` lists its backups"),
+        let way_back = match addons::get(ctx, kind, name).await {
+            Ok(database) => way_back(verb, name, &database.backups(), (began, now), live),
+            Err(_) => format!("`bko-install app {verb} backups {name}` lists its backups"),
         };
         all.push(match point {
             Some(_) => format!("as for {name}, {way_back}"),
             None => {
                 format!(
-                    "Postgres {name} may be partly migrated, because the release command is not rolled back; \
+                    "{kind} {name} may be partly migrated, because the release command is not rolled back; \
                      {way_back}"
                 )
             }
@@ -40,7 +40,13 @@ pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<
 }
 
 /// A backup that began after the release may hold the damage.
-fn way_back(name: &str, backups: &[DatabaseBackup], (began, now): (Timestamp, Timestamp), live: Option<u32>) -> String {
+fn way_back(
+    verb: &str,
+    name: &str,
+    backups: &[DatabaseBackup],
+    (began, now): (Timestamp, Timestamp),
+    live: Option<u32>,
+) -> String {
     let proved = backups.iter().filter(|backup| backup.phase == "Proved");
     let mut dated = proved.filter_map(|backup| Some((&backup.name, backup.started_at.as_ref()?.0)));
     let Some((backup, time)) = dated.find(|(_, time)| *time < began) else {
@@ -49,7 +55,7 @@ fn way_back(name: &str, backups: &[DatabaseBackup], (began, now): (Timestamp, Ti
     let age = elapsed::one_unit(elapsed::between(time, now));
     let rollback = live.map(|live| format!("`bko-install app rollback {live}` and then ")).unwrap_or_default();
     format!(
-        "its last backup from before the release is {age} old: to restore it, run {rollback}`bko-install app pg \
+        "its last backup from before the release is {age} old: to restore it, run {rollback}`bko-install app {verb} \
              restore {name} --backup {backup} --as NEW --switch`"
     )
 }
@@ -70,10 +76,10 @@ mod tests {
                 started_at: Some(Time(at(hour))),
                 ..Default::default()
             });
-        let said = way_back("db", &backups, (at(8), at(10)), Some(4));
+        let said = way_back("pg", "db", &backups, (at(8), at(10)), Some(4));
         assert!(["is 5h old", "rollback 4`", "db --backup b5 "].iter().all(|part| said.contains(part)), "{said}");
         assert_eq!(
-            way_back("db", &backups, (at(1), at(10)), None),
+            way_back("pg", "db", &backups, (at(1), at(10)), None),
             "it has no verified backup from before the release"
         );
     }

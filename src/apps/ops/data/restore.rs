@@ -140,7 +140,7 @@ fn copied(
     if let Some(storage) = storage {
         let field = match kind {
             DataKind::Volume => "size",
-            DataKind::Postgres | DataKind::Redis => "storage",
+            DataKind::Postgres | DataKind::MariaDb | DataKind::Redis => "storage",
             DataKind::ObjectBucket => return Err(usage("storage: a bucket has no disk")),
         };
         volumes::check_size("storage", &storage)?;

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::parts::Found;
 use super::patch_namespace;
-use crate::ops::context::{Context, Kind, Outcome, ask, unless};
+use crate::ops::context::{Context, Kind, Outcome, ask, unless, unless_unknown};
 use crate::ops::{addons, cache, credentials};
 
 /// All that the namespace shows without its App.
@@ -86,8 +86,14 @@ async fn list_at<K: Clone + Debug + DeserializeOwned>(
     plural: &str,
 ) -> Outcome<Vec<ObjectMeta>> {
     let what = format!("list {plural} in {}", ctx.namespace);
-    let all = ask(what, unless(404, api.list_metadata(&ListParams::default()))).await?;
-    Ok(all.into_iter().flatten().map(|one| one.metadata).filter(|one| one.deletion_timestamp.is_none()).collect())
+    let all = ask(what, unless(404, unless_unknown(plural, api.list_metadata(&ListParams::default())))).await?;
+    Ok(all
+        .flatten()
+        .into_iter()
+        .flatten()
+        .map(|one| one.metadata)
+        .filter(|one| one.deletion_timestamp.is_none())
+        .collect())
 }
 
 async fn delete<K: Kind>(ctx: &Context, name: &str) -> Outcome {

@@ -3,7 +3,7 @@
 use bko_apps_addons_core::postgres::{self, LOG};
 use bko_apps_addons_core::volume_backups::{self, BackupSource};
 use bko_apps_addons_core::whereabouts;
-use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, Postgres, RESTORED};
+use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, MariaDb, Postgres, RESTORED};
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::preview;
@@ -56,7 +56,7 @@ pub(crate) enum State {
 pub(crate) struct Piece {
     /// The archive has none.
     pub(crate) project: Option<String>,
-    /// `Postgres`, its `Log`, `Volume`, `Redis`, `ObjectBucket`, or the cluster's `Archive`.
+    /// `Postgres`, its `Log`, `MariaDB`, `Volume`, `Redis`, `ObjectBucket`, or the cluster's `Archive`.
     pub(crate) kind: String,
     /// Its name.
     pub(crate) name: String,
@@ -102,6 +102,14 @@ type Verdict = (State, String);
 impl Judge<'_> {
     /// A database, and its log if that is backed up.
     pub(super) fn database(&self, database: &Postgres) -> Vec<Piece> {
+        self.database_of(DataKind::Postgres, database)
+    }
+
+    pub(super) fn mariadb(&self, database: &MariaDb) -> Vec<Piece> {
+        self.database_of(DataKind::MariaDb, &database.as_database())
+    }
+
+    fn database_of(&self, kind: DataKind, database: &Postgres) -> Vec<Piece> {
         let (name, status) = (database.name_any(), database.status.clone().unwrap_or_default());
         let conditions = &status.addon.conditions;
         let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
@@ -113,20 +121,18 @@ impl Judge<'_> {
             None if is_external && database.spec.backups.is_none() => {
                 (State::Excluded, "hosted externally, with no backup schedule here".into())
             }
-            None if reason == Some("NoPlace") || self.lack(DataKind::Postgres).is_some() => {
-                (State::Off, NO_LOCATION.into())
-            }
+            None if reason == Some("NoPlace") || self.lack(kind).is_some() => (State::Off, NO_LOCATION.into()),
             None => {
                 let trouble = postgres::backup_trouble(database, self.now);
                 match scheduled(trouble, postgres::has_failed(&status), dumped_at.is_some()) {
-                    (State::Proved, _) if log.is_none() => {
+                    (State::Proved, _) if log.is_none() && kind == DataKind::Postgres => {
                         (State::Proved, "point-in-time recovery is off; only dumps can be restored".into())
                     }
                     verdict => verdict,
                 }
             }
         };
-        let dumps = self.piece(DataKind::Postgres, &name, dumped_at, verdict);
+        let dumps = self.piece(kind, &name, dumped_at, verdict);
         let mut dumps = Piece { since: since(&database.metadata, conditions, &status.backups), ..dumps };
         let Some(log) = log else { return vec![dumps] };
         let proved_at = self.here(status.log.as_ref().and_then(|log| log.last_good_base.as_ref()), conditions);
@@ -138,7 +144,7 @@ impl Judge<'_> {
         // A restore needs no dump while the log leads to the newest state.
         if state == State::Proved && dumps.detail == FIRST {
             let verdict = (state, "point-in-time recovery works, but there is no dump yet".into());
-            dumps = Piece { since: dumps.since, ..self.piece(DataKind::Postgres, &name, proved_at.clone(), verdict) };
+            dumps = Piece { since: dumps.since, ..self.piece(kind, &name, proved_at.clone(), verdict) };
         }
         let command = format!("bko-install app pg info {name} --app {}", self.project);
         let log = Piece { kind: LOG.into(), state, proved_at, detail, command, since: None, ..dumps.clone() };

@@ -85,6 +85,7 @@ impl Observed {
         match kind {
             DataKind::Volume => self.objects.volumes.iter().any(|one| is_it(&one.metadata)),
             DataKind::Postgres => self.objects.databases.iter().any(|one| is_it(&one.metadata)),
+            DataKind::MariaDb => self.objects.mariadbs.iter().any(|one| is_it(&one.metadata)),
             DataKind::Redis => self.objects.stores.iter().any(|one| is_it(&one.metadata)),
             DataKind::ObjectBucket => self.objects.buckets.iter().any(|one| is_it(&one.metadata)),
         }
@@ -202,11 +203,11 @@ fn data_key(app: &App, (kind, name): (DataKind, &str)) -> Key {
     let project = app.metadata.name();
     let is_attached = app.spec.bindings.iter().any(|it| it.addon_kind() == kind.addon() && it.name == name);
     let group = match kind {
-        DataKind::Postgres if !is_attached => {
-            let command = format!("bko-install app pg delete {name} --delete-data -a {project}");
+        DataKind::Postgres | DataKind::MariaDb if !is_attached => {
+            let command = format!("bko-install app {} delete {name} --delete-data -a {project}", kind.verb());
             return Key::new("unused-databases", Some(project), name).freed_by(command);
         }
-        DataKind::Postgres => "databases",
+        DataKind::Postgres | DataKind::MariaDb => "databases",
         DataKind::Volume => "volumes",
         DataKind::Redis => "redis",
         DataKind::ObjectBucket => "buckets",

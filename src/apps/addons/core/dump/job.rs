@@ -69,6 +69,9 @@ pub struct Order {
     /// For a restore of another app's dump, which must pass the step `scrub`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scrub: Option<Scrub>,
+    /// Whether the database is a MariaDB, and not a PostgreSQL.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_mariadb: bool,
 }
 
 /// What is particular to the copy for a preview.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::DatabaseBackup;
+use bko_apps_core::bindings::AddonKind;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,9 @@ pub struct Listing {
     pub listed_at: Option<Timestamp>,
     /// The dumps of each database, the newest first.
     pub databases: BTreeMap<String, Vec<DatabaseBackup>>,
+    /// The same for each MariaDB.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub mariadbs: BTreeMap<String, Vec<DatabaseBackup>>,
     /// The log of each database that has one.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub logs: BTreeMap<String, Log>,
@@ -76,6 +80,15 @@ impl Listing {
     /// The one in this Secret.
     pub fn of(secret: &Secret) -> Option<Self> {
         bko_base::json::from_slice(&secret.data.as_ref()?.get(KEY)?.0).ok()
+    }
+
+    /// The listing whose `databases` and `logs` are those of one kind of database.
+    pub fn of_kind(mut self, kind: AddonKind) -> Self {
+        if kind == AddonKind::MariaDb {
+            self.databases = std::mem::take(&mut self.mariadbs);
+            self.logs.clear();
+        }
+        self
     }
 
     /// The backups of a database, the newest first. `runs` is its `status.backups`, which adds those that run or have

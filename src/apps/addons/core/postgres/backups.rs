@@ -1,4 +1,5 @@
 //! Plans the backups of a database: when a dump begins, and whether a deleted database must wait for a final one.
+//! A MariaDB takes the same way, as [`MariaDb::as_database`](bko_apps_core::api::MariaDb::as_database) presents it.
 //!
 //! In: a database, its server's state and its Jobs. Out: writes, its list of backups and its conditions. IO: none.
 //!
@@ -19,6 +20,7 @@ mod streamer;
 mod task;
 
 use bko_apps_core::api::{BACKUPS, Backups, DatabaseBackup, DatabaseLog, Postgres, PostgresStatus, annotation};
+use bko_apps_core::bindings::AddonKind;
 use bko_base::condition;
 use jiff::{SignedDuration, Timestamp};
 
@@ -87,7 +89,7 @@ fn final_request(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) 
 }
 
 /// Whether a deleted database needs no final backup any more. If so, its Jobs and the pod of its log are deleted.
-pub(super) fn let_go(pass: &mut Pass<'_>, database: &Postgres, jobs: &Jobs) -> bool {
+pub(crate) fn let_go(pass: &mut Pass<'_>, database: &Postgres, jobs: &Jobs) -> bool {
     let may_go = database.status.as_ref().and_then(|status| final_request(pass, database, status)).is_none();
     if may_go {
         pass.plan.writes.extend(jobs.clear(pass.metadata, &[]));
@@ -98,7 +100,7 @@ pub(super) fn let_go(pass: &mut Pass<'_>, database: &Postgres, jobs: &Jobs) -> b
 
 /// Advances a database's restore, or else its dumps and its log. Returns the database's state, which is usually that of
 /// its `server`, and the writes that must follow the status.
-pub(super) fn keep(
+pub(crate) fn keep(
     pass: &mut Pass<'_>,
     database: &Postgres,
     status: &mut PostgresStatus,
@@ -138,7 +140,7 @@ pub(super) fn keep(
 }
 
 /// Whether a restore or a requested dump is unfinished, so that the server of a preview must not sleep.
-pub(super) fn need_server(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) -> bool {
+pub(crate) fn need_server(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) -> bool {
     let request = pass.annotation(annotation::BACKUP_AT);
     restore::pending(database, status).is_some()
         || history::running(&status.backups).is_some()
@@ -190,7 +192,7 @@ fn due_request(
     if status.backups.is_empty() && whereabouts::moved_at(&status.addon.conditions).is_some() {
         return Some(None);
     }
-    let listing = || pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default();
+    let listing = || pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default().of_kind(pass.kind);
     let due = first_dump(database, status, listing).map_or(due, |first| first.min(due));
     if due > now {
         pass.again(due.duration_since(now).unsigned_abs());
@@ -225,16 +227,16 @@ fn advance(
     }
     let order = task::backup_order(database, name);
     let task = Task::new(pass, (database, status), (jobs::name(pass.metadata, name), task::DUMP), pass.name, order)?;
-    Ok(jobs.back_up(pass, task, is_up)?.map(|report| stored(report, name)))
+    Ok(jobs.back_up(pass, task, is_up)?.map(|report| stored(report, name, pass.kind.verb())))
 }
 
 /// Describes a stored dump for the list of backups.
-fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report, name: &str) -> StoredBackup {
+fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report, name: &str, verb: &str) -> StoredBackup {
     let contents = proof.contents();
     let summary = match &unproved {
         None => format!("{contents}, restored into a temporary server and read back"),
         Some(why) => format!(
-            "the dump of {contents} is stored, but not verified: {why}; `pg restore` restores it with `--backup \
+            "the dump of {contents} is stored, but not verified: {why}; `{verb} restore` restores it with `--backup \
                  {name}`, and `--skip-errors` skips whatever fails"
         ),
     };
@@ -245,7 +247,8 @@ fn stored(Report { bytes, proof, expired, warning, unproved, .. }: Report, name:
 fn set_condition(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Option<Write> {
     let retention = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default());
     let disk = database.spec.backups.as_ref().map_or(Ok(None), schedule::disk_gibibytes);
-    let limit = if status.log.is_some() { "" } else { "; point-in-time recovery is off" };
+    let limit =
+        if status.log.is_some() || pass.kind == AddonKind::MariaDb { "" } else { "; point-in-time recovery is off" };
     let failure = health::last_failure(&status.backups);
     let (reason, message) = match (schedule::of_database(database, status), retention, failure) {
         _ if pass.config.backup.url.is_empty() => {
@@ -287,7 +290,7 @@ fn deleting_state(pass: &Pass<'_>, status: &PostgresStatus, server: &State) -> S
         _ => "the backup is in progress".to_owned(),
     };
     let patch = r#"--type merge -p '{"spec":{"deletionPolicy":"Retain"}}'"#;
-    let way = format!("`kubectl -n {} patch postgres {} {patch}`", pass.namespace, pass.name);
+    let way = format!("`kubectl -n {} patch {} {} {patch}`", pass.namespace, pass.kind.plural(), pass.name);
     State::new(
         Phase::Deleting,
         "FinalBackup",

@@ -91,7 +91,9 @@ pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(Stri
                 ));
                 address(named(planner.namespace(), &names::postgres_service(name)), port(kind))
             }
-            AddonKind::Redis => address(named(planner.namespace(), &kind.server(name)), port(kind)),
+            AddonKind::MariaDb | AddonKind::Redis => {
+                address(named(planner.namespace(), &kind.server(name)), port(kind))
+            }
             AddonKind::ObjectBucket => address(named(NAMESPACE, "garage"), 3900),
         };
         all.extend(real.map(|real| (format!("the real {} {name}", DataKind::from(kind).row().noun), real)));

@@ -10,7 +10,6 @@ use std::time::Duration;
 use bko_apps_core::api::{Objection, Postgres, Redis, Rehearsal, RehearsalStatus, RehearsalStep, Release};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
-use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::project::keyed;
 use bko_apps_core::quantity::seconds;
 use bko_base::printable;
@@ -252,5 +251,5 @@ pub(super) fn health_timeout(release: &Release) -> i64 {
 
 /// Whether a rehearsal copies and watches the data of this kind of add-on. The servers of other kinds start empty.
 pub(super) fn is_database(kind: AddonKind) -> bool {
-    DataKind::from(kind).row().backup_method == BackupMethod::Dump
+    kind == AddonKind::Postgres
 }

@@ -66,6 +66,7 @@ impl Server<'_> {
         let (password, address) = (planner.password(), SocketAddr::new(self.ip, port(self.kind)));
         match self.kind {
             AddonKind::Postgres => format!("postgresql://{OWNER}:{password}@{address}/{OWNER}"),
+            AddonKind::MariaDb => format!("mysql://{OWNER}:{password}@{address}/{OWNER}"),
             AddonKind::Redis => format!("redis://default:{password}@{address}"),
             AddonKind::ObjectBucket => format!("http://{address}"),
         }

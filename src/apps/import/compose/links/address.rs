@@ -12,6 +12,7 @@ const DEFAULTS: [&str; 3] = ["sslmode=disable", "sslmode=prefer", "schema=public
 pub(super) fn speaks(kind: AddonKind, scheme: &str) -> bool {
     let parts: &[&str] = match kind {
         AddonKind::Postgres => &["postg", "pgsql", "psql", "ecto"],
+        AddonKind::MariaDb => &["mysql", "mariadb"],
         AddonKind::Redis => &["redis", "valkey", "tcp"],
         AddonKind::ObjectBucket => &["http"],
     };
@@ -47,10 +48,12 @@ fn url<'v>(kind: AddonKind, scheme: &str, rest: &'v str) -> Option<(String, &'v 
     let mut template = match (kind, scheme) {
         (AddonKind::Postgres, "postgres" | "postgresql") | (AddonKind::Redis, "redis") => "${_URL}".to_owned(),
         // These drivers take the login from options or from other variables.
-        (AddonKind::Postgres, _) if login.is_none() && scheme.contains(':') => {
+        (AddonKind::Postgres | AddonKind::MariaDb, _) if login.is_none() && scheme.contains(':') => {
             format!("{scheme}://${{_HOST}}:${{_PORT}}/${{_NAME}}")
         }
-        (AddonKind::Postgres, _) => format!("{scheme}://${{_USER}}:${{_PASSWORD}}@${{_HOST}}:${{_PORT}}/${{_NAME}}"),
+        (AddonKind::Postgres | AddonKind::MariaDb, _) => {
+            format!("{scheme}://${{_USER}}:${{_PASSWORD}}@${{_HOST}}:${{_PORT}}/${{_NAME}}")
+        }
         (AddonKind::Redis, _) => format!("{scheme}://default:${{_PASSWORD}}@${{_HOST}}:${{_PORT}}"),
         (AddonKind::ObjectBucket, _) => {
             return (login.is_none() && path.is_empty() && query.is_empty()).then(|| ("${_ENDPOINT_URL}".into(), ""));

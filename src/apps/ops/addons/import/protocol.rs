@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 /// What the pod prints once the transaction is committed. Nothing else counts as success.
-const COMMITTED: &str = "bko-import-committed";
+pub(super) const COMMITTED: &str = "bko-import-committed";
 const ANALYZED: &str = "bko-import-analyzed";
 /// What it prints when it loads nothing more.
 pub(super) const FAILED: &str = "bko-import-failed";

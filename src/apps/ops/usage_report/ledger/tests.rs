@@ -21,6 +21,7 @@ fn server() -> Observed {
         databases: ["db", "old"].map(|name| Arc::new(from_value(&in_shop(name, json!({}))).unwrap())).into(),
         volumes: vec![Arc::new(from_value(&in_shop("data", json!({"size": "1Gi"}))).unwrap())],
         stores: Vec::new(),
+        mariadbs: Vec::new(),
         buckets: vec![Arc::new(from_value(&bucket).unwrap())],
     };
     let claims = [

@@ -139,7 +139,8 @@ impl Jobs {
 
     /// Creates the Secret with a Job's credentials. The Job owns it, so this copy of them lives no longer than the Job.
     fn create_secret(&self, pass: &mut Pass<'_>, job: &Job, task: &Task<'_>) {
-        let usual_url = pass.project.secret(&names::postgres_secret(pass.name)).and_then(|secret| text(secret, "uri"));
+        let usual_url =
+            pass.project.secret(&names::database_secret(pass.kind, pass.name)).and_then(|secret| text(secret, "uri"));
         let url = task.files.get(URL).map(String::as_str).or(usual_url);
         let (Some(url), Ok(seed)) = (url, seed::find(&pass.project.secrets)) else { return };
         let mut files = string_map(&[(URL, url), (KEY, &dump::secret(&self.key, pass.namespace, seed))]);

@@ -7,6 +7,7 @@
 //! becomes unready at each gap, and the location is listed whenever it is ready again, so the listing shows the gap.
 
 use bko_apps_core::api::{DatabaseBackup, DatabaseLog, Postgres, PostgresStatus};
+use bko_apps_core::bindings::AddonKind;
 use bko_base::{condition, printable};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -68,7 +69,7 @@ pub(super) fn keep(
     is_up: bool,
 ) -> Vec<Write> {
     let (mut log, mut after) = (status.log.take().unwrap_or_default(), Vec::new());
-    let provider = status.provider.clone().filter(|_| replication::is_on(pass));
+    let provider = status.provider.clone().filter(|_| pass.kind == AddonKind::Postgres && replication::is_on(pass));
     let (reason, message) = match provider.as_deref() {
         None => {
             pass.plan.writes.extend(jobs.streamers.clear(None));

@@ -5,6 +5,7 @@
 //! A failed Job is kept for some minutes, so that its failure stays visible. Deleting it starts the next attempt.
 
 use bko_apps_core::api::{Postgres, PostgresStatus, READY, RESTORED, RESTORING, Recovery};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::preview::data;
 use bko_base::{condition, elapsed, printable};
 use jiff::SignedDuration;
@@ -53,7 +54,7 @@ fn order(recovery: &Recovery, database: &str) -> Result<Order, String> {
 }
 
 fn listed(pass: &Pass<'_>) -> Listing {
-    pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default()
+    pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default().of_kind(pass.kind)
 }
 
 /// The task of a restore. It may replay the write-ahead log for a point in time, or under the database's own name.
@@ -66,7 +67,8 @@ fn task<'a>(
     let name = jobs::name(pass.metadata, "restore");
     let listing = listed(pass);
     let (log, time) = (listing.logs.get(from), order.not_after);
-    if order.name.is_some() || (time.is_none() && !order.keeps_data) || (log.is_none() && !pass.config.backup.log) {
+    let may_have_log = pass.kind == AddonKind::Postgres && (log.is_some() || pass.config.backup.log);
+    if order.name.is_some() || (time.is_none() && !order.keeps_data) || !may_have_log {
         return Task::new(pass, database, (name, task::RESTORE), from, order);
     }
     order.log = Some(LogOrder::default());
@@ -92,9 +94,9 @@ fn fallback(pass: &Pass<'_>, order: &Order, failure: &Failure) -> Option<String>
     let proved = dumps.iter().filter(|one| one.phase == dump::PROVED && !has_failed(&one.name));
     let mut dated = proved.filter_map(|one| Some((&one.name, dump::begun(&one.name)?)));
     let (name, begun) = dated.find(|(_, begun)| order.not_after.is_none_or(|latest| *begun <= latest))?;
-    let (database, app) = (pass.name, pass.namespace.strip_prefix("app-")?);
+    let (verb, database, app) = (pass.kind.verb(), pass.name, pass.namespace.strip_prefix("app-")?);
     Some(format!(
-        "if that cannot be fixed, there is a verified dump from {begun}, {} old: `bko-install app pg restore \
+        "if that cannot be fixed, there is a verified dump from {begun}, {} old: `bko-install app {verb} restore \
              {database} --as {database} --backup {name} --app {app}` restores it, and loses everything written \
              after it",
         elapsed::one_unit(elapsed::between(begun, pass.now))
@@ -103,16 +105,17 @@ fn fallback(pass: &Pass<'_>, order: &Order, failure: &Failure) -> Option<String>
 
 /// The state of a database whose restore has failed.
 fn failed_state(pass: &Pass<'_>, order: &Order, mut failure: Failure) -> State {
-    let (pg, database) = ("bko-install app pg", pass.name);
+    let (command, database) = (format!("bko-install app {}", pass.kind.verb()), pass.name);
     if failure.reason == Reason::NoBackup {
         let ways = format!(
-            "`{pg} accept-empty {database}` uses the database as it is, and `{pg} delete {database}` deletes it"
+            "`{command} accept-empty {database}` uses the database as it is, and \
+             `{command} delete {database}` deletes it"
         );
         return State::failed(MISSING, format!("{failure}; the restore will be retried; {ways}"));
     }
     if failure.reason == Reason::MissingExtension {
         let other_hint = failure.hint.take().map(|hint| format!("; {hint}")).unwrap_or_default();
-        failure = failure.hint(format!("`{pg} update {database} --extension NAME` adds an extension{other_hint}"));
+        failure = failure.hint(format!("`{command} update {database} --extension NAME` adds an extension{other_hint}"));
     }
     let message = match fallback(pass, order, &failure) {
         // The message of a condition is truncated, and must keep the command at its end.
@@ -120,7 +123,9 @@ fn failed_state(pass: &Pass<'_>, order: &Order, mut failure: Failure) -> State {
             format!("{}; the restore will be retried; {fallback}", printable::line(&failure.to_string(), 650))
         }
         None => {
-            format!("{failure}; the restore will be retried, and {WITHOUT}; to give up, run `{pg} delete {database}`")
+            format!(
+                "{failure}; the restore will be retried, and {WITHOUT}; to give up, run `{command} delete {database}`"
+            )
         }
     };
     State::failed(RESTORE_FAILED, message)
@@ -143,7 +148,7 @@ pub(super) fn keep(
         Some(Ok(source)) => Ok(Order { scrub: Some(source.scrub()), ..Order::default() }),
         Some(Err(why)) => {
             pass.again(SOURCE_POLL_INTERVAL);
-            let way = format!("`bko-install app pg accept-empty {}` skips the restore", pass.name);
+            let way = format!("`bko-install app {} accept-empty {}` skips the restore", pass.kind.verb(), pass.name);
             return (State::failed("NoCopy", format!("{why}; {way}")), jobs.clear(pass.metadata, &[]));
         }
     };

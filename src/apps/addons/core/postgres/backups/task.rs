@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::quantity::Quantity;
 
@@ -68,9 +69,9 @@ pub(super) struct Task<'a> {
     pub(super) steps: Steps,
     /// The instructions that every step gets, such as the backup's name, its folder and the retention.
     pub(super) order: Order,
-    /// The image of PostgreSQL for the steps that connect to the database.
+    /// The image of the server for the steps that connect to the database.
     pub(super) image: &'a str,
-    /// The image of PostgreSQL for the temporary server.
+    /// The image for the temporary server.
     pub(super) scratch_image: &'a str,
     /// How much of the node's disk the dump may take. The temporary server may take as much again.
     pub(super) disk_gibibytes: u128,
@@ -92,18 +93,21 @@ impl<'a> Task<'a> {
         let is_external = status.provider.as_deref() == Some("external");
         let newest = || newest_version(pass.config);
         let major = if is_external { database.spec.version.as_ref().or_else(newest) } else { status.version.as_ref() };
-        let image = major.and_then(|major| pass.config.addons.postgres.get(major));
-        let image =
-            image.ok_or_else(|| Failure::other("the installation has no image of this version of PostgreSQL"))?;
-        let scratch_image = major.and_then(|major| scratch_image(pass.config, major)).unwrap_or(image);
+        let (is_mariadb, addons) = (pass.kind == AddonKind::MariaDb, &pass.config.addons);
+        let (images, server) = if is_mariadb { (&addons.mariadb, "MariaDB") } else { (&addons.postgres, "PostgreSQL") };
+        let no_image = || Failure::other(format!("the installation has no image of this version of {server}"));
+        let image = major.and_then(|major| images.get(major)).ok_or_else(no_image)?;
+        let scratch_image =
+            major.filter(|_| !is_mariadb).and_then(|major| scratch_image(pass.config, major)).unwrap_or(image);
 
         let disk_gibibytes = disk_gibibytes(database);
         let order = Order {
             disk_bytes: u64::try_from(disk_gibibytes << 30).ok(),
             place: pass.config.backup.clone(),
-            folder: dump::folder(pass.namespace, seed, source),
+            folder: dump::folder_of(pass.kind, pass.namespace, seed, source),
             log: order.log.map(|log| LogOrder { folder: dump::log::folder(pass.namespace, seed, source), ..log }),
-            reader: (status.provider.as_deref() == Some("builtin")).then(|| READER.into()),
+            reader: (!is_mariadb && status.provider.as_deref() == Some("builtin")).then(|| READER.into()),
+            is_mariadb,
             ..order
         };
         let access = external::access(pass, &database.spec).map_err(Failure::other)?;

@@ -12,13 +12,17 @@ use crate::data_kind::{BackupMethod, DataKind};
 impl World {
     /// Changes a database, which is made ready if it is new.
     fn change_database(&mut self, name: &str, patch: Value) {
+        self.change_database_of(AddonKind::Postgres, name, patch);
+    }
+
+    fn change_database_of(&mut self, kind: AddonKind, name: &str, patch: Value) {
         let keys = ["uri", "host", "port", "username", "password", "dbname"];
         let data = serde_json::Map::from_iter(keys.map(|key| (key.to_owned(), json!(ByteString(name.into())))));
         self.put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}));
-        let all = self.addons.entry(AddonKind::Postgres).or_default();
+        let all = self.addons.entry(kind).or_default();
         let at = all.iter().position(|addon| addon.metadata.name.as_deref() == Some(name));
         let status = json!({"phase": "Ready", "credentialsSecret": name});
-        let new = json!({"kind": "Postgres", "metadata": {"name": name}, "spec": {}, "status": status});
+        let new = json!({"kind": kind, "metadata": {"name": name}, "spec": {}, "status": status});
         let mut object = at.map_or(new, |at| all.remove(at).object);
         merge(&mut object, &patch);
         all.push(bko_base::json::from_value(&object).unwrap());
@@ -35,9 +39,9 @@ impl World {
                 _ => {}
             }
             for write in writes {
-                if write.kind() == "Postgres" {
+                if let Ok(kind) = write.kind().parse::<AddonKind>() {
                     requests.push(text(&write.object()["metadata"]["annotations"][annotation::BACKUP_AT]));
-                    self.change_database(write.name(), write.object().clone());
+                    self.change_database_of(kind, write.name(), write.object().clone());
                 } else {
                     self.apply(write);
                 }
@@ -80,9 +84,13 @@ fn dumped(request: &str, phase: &str) -> Value {
 
 /// v1 is live, and the App asks for another image with a release command.
 fn deploying(database: Value) -> World {
-    let mut world = World::new("none", json!({"bindings": [{"kind": "Postgres", "name": "db"}]}));
+    deploying_with(AddonKind::Postgres, database)
+}
+
+fn deploying_with(kind: AddonKind, database: Value) -> World {
+    let mut world = World::new("none", json!({"bindings": [{"kind": kind, "name": "db"}]}));
     world.settings.config.backup.url = "s3://backups".into();
-    world.change_database("db", database);
+    world.change_database_of(kind, "db", database);
     assert_eq!(world.proceed(), [""; 0]);
     assert_eq!((world.status().live_release, world.points().len()), (Some(1), 0), "{:?}", world.status());
     world.edit(json!({"image": image("2"), "processes": {"web": {}, "release": {"command": ["migrate"]}}}));
@@ -95,11 +103,17 @@ fn every_kind_with_dumps_gets_a_restore_point() {
     for kind in DataKind::ALL.into_iter().filter(|kind| kind.row().backup_method == BackupMethod::Dump) {
         let mut world = match kind {
             DataKind::Postgres => deploying(streaming()),
+            DataKind::MariaDb => {
+                let mut world = deploying_with(AddonKind::MariaDb, json!({}));
+                let requests = world.proceed();
+                world.change_database_of(AddonKind::MariaDb, "db", dumped(&requests[0], "Proved"));
+                world
+            }
             DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => panic!("no deploy here binds a {kind}"),
         };
         world.proceed();
         let points = world.observed.releases.last().unwrap().restore_points();
-        assert!(points.iter().any(|point| point.time.is_some()), "{kind}");
+        assert!(points.iter().any(|point| point.time.is_some() && Some(point.addon_kind()) == kind.addon()), "{kind}");
     }
 }
 

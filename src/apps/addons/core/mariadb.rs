@@ -1,0 +1,176 @@
+//! Plans a MariaDB database: one server from the stock image. Its dumps are planned like those of a Postgres.
+//!
+//! In: a `MariaDB` object, its observed project and its Jobs. Out: the writes for its Secret, server, Jobs and status.
+//! IO: none.
+
+use bko_apps_core::api::{MariaDb, MariaDbSpec, MariaDbStatus, PostgresStatus};
+use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::config::Config;
+use bko_base::object::Live;
+use bko_workload::parts::{empty_dir, secret_variable, variable};
+use jiff::Timestamp;
+
+use crate::pass::{Pass, Plan, State};
+use crate::postgres::{DEFAULT_STORAGE, Jobs, OWNER, backups};
+use crate::project::Project;
+use crate::server::{self, DISK, LiveServer, Server};
+use crate::size::{self, MI, Wanted, invalid};
+use crate::{names, network, quota, resize, sleep};
+
+/// The arguments of `mariadb-dump` for a backup or an export, after those that connect it.
+pub const DUMP_ARGUMENTS: [&str; 9] = [
+    "--single-transaction",
+    "--routines",
+    "--events",
+    "--dump-history",
+    "--hex-blob",
+    "--no-tablespaces",
+    "--default-character-set=utf8mb4",
+    "--max-allowed-packet=1G",
+    OWNER,
+];
+/// The arguments that connect a client in the server's container. The password is in the container's environment.
+pub const LOCAL_ARGUMENTS: &str = "--no-defaults --socket=\"$SOCKET\" --skip-ssl --user=app";
+
+const KIND: AddonKind = AddonKind::MariaDb;
+const DEFAULT_VERSION: &str = "11.8";
+const PORT: u16 = KIND.endpoint().unwrap().port;
+const SOCKETS: &str = "/run/mysqld";
+/// The annotation of a claim that has the release series of its data.
+const VERSION: &str = "shpyrd.io/mariadb-version";
+/// The start script. Changing it restarts every server.
+const START: &str = include_str!("mariadb/start.sh");
+
+/// Validates a spec against what the installation offers.
+///
+/// # Errors
+/// The field, and what is wanted.
+pub fn check(spec: &MariaDbSpec, config: &Config) -> Result<(), State> {
+    resolve(spec, spec.version.as_deref().unwrap_or(DEFAULT_VERSION), config).map(drop)
+}
+
+fn resolve(spec: &MariaDbSpec, version: &str, config: &Config) -> Result<Wanted, State> {
+    if let Some(recovery) = &spec.recovery {
+        names::check(&recovery.from).map_err(|why| invalid(format!("recovery.from: {why}")))?;
+    }
+    let image = size::image(&config.addons.mariadb, version)?;
+    let storage = size::storage(spec.storage.as_deref().unwrap_or(DEFAULT_STORAGE), 512 * MI)?;
+    Wanted::new(image, spec.size.as_ref(), 256 * MI, Some(storage), config)
+}
+
+/// The next writes. A deleted database keeps running while its app uses it, and until it has its final backup.
+pub fn plan(mariadb: &MariaDb, project: &Project, jobs: &Jobs, config: &Config, now: Timestamp) -> Plan {
+    let mut pass = Pass::new(KIND, &mariadb.metadata, project, config, now);
+    let (database, bound) = (mariadb.as_database(), pass.bound());
+    if pass.is_deleted() && bound.is_none() && backups::let_go(&mut pass, &database, jobs) {
+        return leave(pass, mariadb);
+    }
+    let mut status = mariadb.status.clone().unwrap_or_default();
+    let may_sleep = !backups::need_server(&pass, &database, &PostgresStatus::from(status.clone()));
+    let server = serve(&mut pass, &mariadb.spec, &mut status, may_sleep).unwrap_or_else(|problem| problem);
+    let mut status = PostgresStatus::from(status);
+    let (state, after) = backups::keep(&mut pass, &database, &mut status, jobs, server);
+    let status = MariaDbStatus::from(status);
+    let mut plan = pass.finish(&bound.unwrap_or(state), mariadb.status.as_ref(), status, |status| &mut status.addon);
+    plan.writes.extend(after);
+    plan
+}
+
+/// The claim with the data that lies under the database's name.
+fn kept_claim<'a>(pass: &Pass<'a>) -> Option<Live<'a>> {
+    let claim = Live(pass.own("PersistentVolumeClaim", &KIND.claim(pass.name)).ok()??);
+    (!claim.is_terminating()).then_some(claim)
+}
+
+/// The release series. That of existing data comes first, because a server of another would convert or refuse it.
+fn choose_version(pass: &Pass<'_>, spec: &MariaDbSpec, chosen: Option<&str>) -> Result<String, State> {
+    let stored = kept_claim(pass).and_then(|claim| claim.annotation(VERSION));
+    let version = stored.or(chosen).or(spec.version.as_deref()).unwrap_or(DEFAULT_VERSION);
+    if spec.version.as_deref().is_some_and(|asked| asked != version) {
+        let hint = "set that in the spec, or choose another name; nothing was changed";
+        let message = format!("the existing data under this name uses version {version}: {hint}");
+        return Err(State::failed("OtherData", message));
+    }
+    Ok(version.into())
+}
+
+/// Creates or updates the Secret and the server, fills in `status`, and returns the server's state.
+fn serve(pass: &mut Pass<'_>, spec: &MariaDbSpec, status: &mut MariaDbStatus, may_sleep: bool) -> Result<State, State> {
+    let version = choose_version(pass, spec, status.version.as_deref())?;
+    let wanted = resolve(spec, &version, pass.config)?;
+    status.version = Some(version.clone());
+    let wanted = resize::choose(pass, wanted, 1, &mut status.addon)?;
+    let (service, secret) = (KIND.server(pass.name), names::database_secret(KIND, pass.name));
+    let servers = vec![wanted.resources()];
+    network::check_service(pass, &service)?;
+    quota::check_servers(pass, &status.addon.servers, &servers)?;
+
+    let (password, host) = (server::kept_password(pass, &secret)?, names::host(&service, pass.namespace));
+    let (port, uri) = (PORT.to_string(), format!("mysql://{OWNER}:{password}@{host}:{PORT}/{OWNER}"));
+    let keys: [(&str, &str); 6] = [
+        ("username", OWNER),
+        ("password", password),
+        ("host", &host),
+        ("port", &port),
+        ("dbname", OWNER),
+        ("uri", &uri),
+    ];
+    pass.keep_secret(secret.clone(), "kubernetes.io/basic-auth", &keys)?;
+    status.addon.servers = servers;
+    status.addon.endpoint = Some(format!("{host}:{PORT}"));
+    status.addon.credentials_secret = Some(secret.clone());
+    if may_sleep && let Some(asleep) = sleep::keep(pass, &status.addon) {
+        return Ok(asleep);
+    }
+
+    let live = LiveServer::read(pass, &wanted)?;
+    let server = Server {
+        wanted: &wanted,
+        service,
+        port: PORT,
+        script: START,
+        init: None,
+        env: vec![
+            variable("DATA", format!("{DISK}/data")),
+            variable("SOCKET", format!("{SOCKETS}/mysqld.sock")),
+            variable("SETTINGS", settings(&wanted)),
+            secret_variable("MYSQL_PWD", &secret, "password"),
+        ],
+        // It also succeeds if the server refuses the login, as after the app has changed its own password.
+        probe: format!("exec mariadb-admin {LOCAL_ARGUMENTS} ping"),
+        password,
+        volumes: vec![(SOCKETS, empty_dir("sockets", None)), ("/tmp", empty_dir("tmp", None))],
+        claim_annotations: vec![(VERSION, version.as_str())],
+        allows_backups: true,
+        summary: format!("a single MariaDB {version} server"),
+    };
+    server.keep(pass, &live)
+}
+
+/// The server's options that follow from its memory. The caches of MyISAM and Aria would take 128 MB each.
+fn settings(wanted: &Wanted) -> String {
+    let memory = wanted.limits.memory / MI;
+    let (pool, cache, connections) = (memory / 4, (memory / 32).min(128), (memory / 4).min(500));
+    format!(
+        "--innodb-buffer-pool-size={pool}M --key-buffer-size={cache}M --aria-pagecache-buffer-size={cache}M \
+         --max-connections={connections}"
+    )
+}
+
+/// Removes the server. The data goes only if that was asked for, and the Secret stays with data that is kept.
+fn leave(mut pass: Pass<'_>, mariadb: &MariaDb) -> Plan {
+    let spec = &mariadb.spec;
+    // A database that was refused has never had the data under its name. A deletion may overtake the first status.
+    let was_seen = pass.metadata.finalizers.iter().flatten().any(|one| one == names::FINALIZER);
+    let is_accepted =
+        choose_version(&pass, spec, None).is_ok_and(|version| resolve(spec, &version, pass.config).is_ok());
+    let was_served =
+        mariadb.status.as_ref().is_some_and(|status| status.version.is_some()) || (was_seen && is_accepted);
+    let deletes_data = was_served && pass.deletes_data(spec.deletion_policy.as_deref() == Some("Delete"));
+    let name = pass.name;
+    server::remove(&mut pass, &KIND.server(name), deletes_data);
+    if deletes_data || kept_claim(&pass).is_none() {
+        pass.delete("Secret", &names::database_secret(KIND, name));
+    }
+    pass.release()
+}

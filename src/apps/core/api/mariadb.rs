@@ -1,0 +1,84 @@
+//! The add-on MariaDB.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube_derive::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{AddonStatus, Backups, DatabaseBackup, Postgres, PostgresSpec, PostgresStatus, Recovery};
+
+/// A MariaDB database.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "shpyrd.io", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "MariaDB", root = "MariaDb", plural = "mariadbs", namespaced, status = "MariaDbStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct MariaDbSpec {
+    /// Its release series. It cannot change. Default: `11.8`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// A size with at least 256Mi of memory. A change restarts the server. Default: `apps.defaultSize`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<String>,
+    /// Its disk, at least `512Mi`. It can grow if its storage class allows that, and never shrinks. Default: `5Gi`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage: Option<String>,
+    /// Its backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<Backups>,
+    /// The backup that it begins from. It cannot be added or changed later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
+    /// What its deletion does: `FinalBackup`, `Retain` or `Delete`. Default: `FinalBackup`, if one can be taken.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern("^(FinalBackup|Retain|Delete)$"))]
+    pub deletion_policy: Option<String>,
+}
+
+/// The state of a MariaDB database.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MariaDbStatus {
+    /// What every add-on says.
+    #[serde(flatten)]
+    pub addon: AddonStatus,
+    /// The release series of its data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// When the newest verified backup was begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_good_backup: Option<Time>,
+    /// Its newest backups, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<DatabaseBackup>,
+    /// The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_backup_request: Option<String>,
+}
+
+impl MariaDb {
+    /// This database as the code that plans and reports dumps takes it. Its fields are a subset of those of a builtin
+    /// Postgres without a write-ahead log. The result must never be written to the cluster.
+    pub fn as_database(&self) -> Postgres {
+        let MariaDbSpec { version, size, storage, backups, recovery, deletion_policy } = self.spec.clone();
+        let spec = PostgresSpec { version, size, storage, backups, recovery, deletion_policy, ..Default::default() };
+        Postgres { metadata: self.metadata.clone(), spec, status: self.status.clone().map(PostgresStatus::from) }
+    }
+}
+
+impl From<MariaDbStatus> for PostgresStatus {
+    fn from(status: MariaDbStatus) -> Self {
+        let MariaDbStatus { addon, version, last_good_backup, backups, observed_backup_request } = status;
+        // Both are set once a database has been given a server.
+        let provider = version.is_some().then(|| "builtin".to_owned());
+        Self { addon, provider, version, last_good_backup, backups, observed_backup_request, log: None }
+    }
+}
+
+impl From<PostgresStatus> for MariaDbStatus {
+    fn from(status: PostgresStatus) -> Self {
+        let PostgresStatus { addon, version, last_good_backup, backups, observed_backup_request, .. } = status;
+        Self { addon, version, last_good_backup, backups, observed_backup_request }
+    }
+}

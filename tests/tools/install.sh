@@ -127,6 +127,8 @@ xfsprogs mkfs.xfs
 libtirpc3 /usr/share/doc/libtirpc3
 e2fsprogs mkfs.ext4
 pgbouncer pgbouncer
+mariadb-server-core /usr/sbin/mariadbd
+mariadb-client mariadb-dump
 clickhouse-server clickhouse-server
 zookeeper /usr/share/java/zookeeper.jar
 python3-jsonschema /usr/lib/python3/dist-packages/jsonschema
@@ -578,6 +580,12 @@ if [ "${1:-}" = postgres18-image ]; then # the same
     images postgres18
     exit
 fi
+if [ "${1:-}" = mariadb-image ]; then # the same
+    # shellcheck source=tests/tools/servers.sh
+    . "$here/servers.sh"
+    images mariadb
+    exit
+fi
 if [ "${1:-}" = base-images ]; then # the same
     # shellcheck source=tests/tools/bases.sh
     . "$here/bases.sh"
@@ -624,6 +632,7 @@ all)
     logged "$here/migrators.sh" || fail "goose and golang-migrate could not be built" "see above"
     "$here/postgres.sh"
     made_as_root postgres18-image "$here"/{servers.sh,postgres.sh} "${image_lists[@]}"
+    made_as_root mariadb-image "$here/servers.sh" "${image_lists[@]}"
     chdb
     zfs_fuse
     incus_packages

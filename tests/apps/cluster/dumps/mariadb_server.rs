@@ -1,0 +1,57 @@
+//! A real MariaDB on a Unix socket, which the add-on's own script starts.
+
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use anyhow::Result;
+use bko_testkit::DEADLINE;
+use bko_testkit::process::Process;
+
+use super::job::{Job, NOBODY, Servers, sh};
+
+const PASSWORD: &str = "hush0123456789abcdef";
+
+pub(crate) struct MariaDb {
+    pub(crate) folder: String,
+    process: Process,
+}
+
+impl MariaDb {
+    /// The folder `/run/dumps` of [`Servers`] must exist.
+    pub(crate) async fn start(name: &str) -> Result<Self> {
+        let folder = format!("/run/dumps/{name}");
+        sh(&format!("install -d -o {NOBODY} {folder}")).await?;
+        let mut command = Command::new("sh");
+        command.args(["-c", include_str!("../../../../src/apps/addons/core/mariadb/start.sh")]);
+        command.current_dir(&folder).uid(NOBODY).gid(NOBODY).env_clear().env("PATH", "/usr/bin:/usr/sbin");
+        command.env("DATA", format!("{folder}/data")).env("SOCKET", format!("{folder}/socket")).env("TMPDIR", &folder);
+        command.env("MYSQL_PWD", PASSWORD).env("SETTINGS", "--skip-networking --innodb-buffer-pool-size=128M");
+        let server = Self { folder, process: Process::spawn(name, command)? };
+        server.process.wait_until(DEADLINE, async || server.sql("DO 1").await.is_ok()).await?;
+        Ok(server)
+    }
+
+    /// Runs a script with the variables of the server's container. `$LOGIN` has the arguments for a client.
+    pub(crate) async fn shell(&self, script: &str) -> Result<String> {
+        let variables = format!("export SOCKET={}/socket MYSQL_PWD={PASSWORD}", self.folder);
+        sh(&format!("{variables}; export LOGIN=\"--no-defaults --socket=$SOCKET --skip-ssl --user=app\"\n{script}"))
+            .await
+    }
+
+    pub(crate) async fn sql(&self, statements: &str) -> Result<String> {
+        let script = format!("mariadb $LOGIN --default-character-set=utf8mb4 -N app <<'END'\n{statements}\nEND");
+        Ok(self.shell(&script).await?.trim().to_owned())
+    }
+
+    /// A Job for this database, on the dumps of `source`.
+    pub(crate) async fn job(&self, servers: &Servers, source: &str) -> Result<Job> {
+        let mut job = servers.job("", source).await?;
+        job.url = format!("mysql://app:{PASSWORD}@{}%2Fsocket/app", self.folder.replace('/', "%2F"));
+        (job.order.is_mariadb, job.order.reader) = (true, None);
+        Ok(job)
+    }
+
+    pub(crate) fn stop(self) -> Result<()> {
+        self.process.kill()
+    }
+}

@@ -18,16 +18,20 @@ mod plan;
 mod render;
 mod secret;
 mod source;
+pub(crate) mod summary;
 mod wiring;
 mod words;
 
+use std::collections::BTreeMap;
+
 use bko_apps_core::foreign_files::{self, Format};
 
-use self::folder::{Folder, Load};
+use self::folder::{Folder, List, Load};
 use self::node::Node;
 pub(crate) use self::note::{Note, report};
 use self::plan::{Plan, Volume};
 use self::source::Source;
+pub(crate) use self::summary::Summary;
 
 /// Compose lays the first of these over its file.
 const OVERRIDES: [&str; 4] =
@@ -44,6 +48,10 @@ pub(crate) struct Request<'a> {
     pub(crate) name: Option<&'a str>,
     /// The name if there is no other.
     pub(crate) default_name: &'a str,
+    /// Lists the files of a mounted folder.
+    pub(crate) list: Option<List<'a>>,
+    /// Whether the result must work without the folder: mounted files are written into it, and nothing is built.
+    pub(crate) is_standalone: bool,
 }
 
 /// What has become of the files.
@@ -61,6 +69,29 @@ pub(crate) struct Imported {
     pub(crate) image: Option<String>,
     /// Whether the file asks for root.
     pub(crate) needs_root: bool,
+    /// What a deploy will run and publish, if the files describe a stack.
+    pub(crate) summary: Option<Summary>,
+}
+
+/// A stack whose settings need no other file.
+pub(crate) struct Converted {
+    /// That of `shpyrd.yaml`.
+    pub(crate) text: String,
+    pub(crate) summary: Summary,
+}
+
+/// Converts a Compose file or a template for the app `name`. `files` maps relative paths to their text.
+pub(crate) fn from_files(name: &str, files: &BTreeMap<String, String>) -> Result<Converted, String> {
+    let load = |path: &str| files.get(path).cloned().map(Ok::<_, std::io::Error>);
+    let list = |folder: &str| {
+        let inside = files.keys().filter_map(|path| folder::relative(folder, path));
+        Vec::from_iter(inside.map(str::to_owned))
+    };
+    let request = Request { name: Some(name), list: Some(&list), is_standalone: true, ..Request::default() };
+    match import(&request, &load)? {
+        Some(Imported { text, summary: Some(summary), .. }) => Ok(Converted { text, summary }),
+        _ => Err("expected a Compose file with the name compose.yaml or docker-compose.yml".into()),
+    }
 }
 
 /// None if there is no foreign file. `load` gives a file by its path from the current folder.
@@ -101,18 +132,21 @@ fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String>
 fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Result<Imported, String> {
     let read = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
     let mut plan = Plan::new(&read);
-    plan_by(sources, request.service, load, &mut plan).map_err(|why| format!("{}: {why}", read.join(" and ")))?;
+    plan_by(sources, request, load, &mut plan).map_err(|why| format!("{}: {why}", read.join(" and ")))?;
     let unread = unread(&read, load);
     let mut imported = plan.finish(request, sources.iter().flat_map(Source::notes).collect());
-    if imported.image.is_none() {
+    if imported.image.is_none() && imported.summary.is_none() {
         imported.notes.extend(classic::notes(&imported.text, load));
     }
     Ok(Imported { read, unread, ..imported })
 }
 
-fn plan_by(sources: &[Source], service: Option<&str>, load: Load<'_>, plan: &mut Plan) -> Result<(), String> {
+fn plan_by(sources: &[Source], request: &Request<'_>, load: Load<'_>, plan: &mut Plan) -> Result<(), String> {
+    let service = request.service;
     let tops = Vec::from_iter(sources.iter().map(|source| (source.format, source.top())));
     let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), service, load);
+    folder.list = request.list;
+    folder.is_standalone = request.is_standalone;
     if service.is_some() && !matches!(tops.first(), Some((Format::Render | Format::Compose, _))) {
         return Err("there is only one app, so omit --service".into());
     }

@@ -9,10 +9,13 @@ use serde_json::{Value, json};
 
 use super::file;
 use super::session::Cli;
+use crate::import::summary::RootNeed;
 use crate::import::{self, Imported, Note, Request, choice};
 use crate::ops::{Outcome, failed, refused, usage};
 
 const PATH: &str = file::NAMES[0];
+/// A mounted folder with more files is too large to be carried over anyway.
+const MOST_LISTED: usize = 1000;
 
 #[derive(Args)]
 pub(super) struct InitArgs {
@@ -21,7 +24,7 @@ pub(super) struct InitArgs {
     /// Read this app.json, heroku.yml, fly.toml, render.yaml or Compose file. Give it twice for two that belong together
     #[arg(long, value_name = "FILE")]
     from: Vec<String>,
-    /// Which service of a Compose file or a render.yaml is the app
+    /// Import only this service of a Compose file or a render.yaml, with those of the same image
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
     /// Do not import another platform's files
@@ -40,8 +43,14 @@ pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
         let path = Path::new(file);
         path.strip_prefix(&here).or(path.strip_prefix(".")).unwrap_or(path).display().to_string()
     }));
-    let request =
-        Request { from: &from, service: args.service.as_deref(), name: name.as_deref(), default_name: &folder };
+    let request = Request {
+        from: &from,
+        service: args.service.as_deref(),
+        name: name.as_deref(),
+        default_name: &folder,
+        list: Some(&files_below),
+        is_standalone: false,
+    };
     let load = |path: &str| file::on_disk(Path::new(path));
     let imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
     let hint = "fix the file, choose another one with --from FILE, or skip the import with --blank";
@@ -72,21 +81,31 @@ pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
     }
 }
 
+fn files_below(folder: &str) -> Vec<String> {
+    let entries = ignore::WalkBuilder::new(folder).standard_filters(false).build().flatten();
+    let files = entries.filter(|entry| entry.depth() > 0 && entry.path().is_file());
+    let paths = files.filter_map(|entry| Some(entry.path().strip_prefix(folder).ok()?.to_string_lossy().into_owned()));
+    paths.take(MOST_LISTED).collect()
+}
+
 fn write(name: &str, text: &str) -> Outcome {
     validate::name(name).map_err(|why| usage(why).hint(choice::of_name(name)))?;
     let written = std::fs::File::create_new(PATH).and_then(|mut out| out.write_all(text.as_bytes()));
     written.map_err(|error| failed(format!("cannot write {PATH}: {error}")))
 }
 
-fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, needs_root, .. }: &Imported) -> Outcome {
+fn show(cli: &Cli, imported: &Imported) -> Outcome {
+    let Imported { name, read, unread, notes, required, image, summary, .. } = imported;
+    let needs_root = imported.needs_root || summary.as_ref().is_some_and(|summary| summary.root != RootNeed::No);
     let mut text = format!("Read {}.\n", read.join(" and "));
     text += &choice::of_files(unread);
     text += &import::report(notes);
+    text.extend(summary.iter().map(|summary| format!("\n{summary}")));
     text += &format!("\nWrote {PATH}. Commit it, and run:\n");
-    if *needs_root || !required.is_empty() {
+    if needs_root || !required.is_empty() {
         text += "  bko-install app create\n";
     }
-    if *needs_root {
+    if needs_root {
         text += &format!("  {}\n", root::consent(name));
     }
     if !required.is_empty() {
@@ -95,10 +114,15 @@ fn show(cli: &Cli, Imported { name, read, unread, notes, required, image, needs_
     }
     text += "  bko-install app deploy";
     text.extend(image.iter().map(|image| format!(" --image {image}")));
-    let json = json!({
+    let ports = summary.iter().flat_map(|summary| &summary.ports);
+    text.extend(ports.map(|open| format!("\n  bko-install app grant-port {} --app {name}", open.port)));
+    let mut json = json!({
         "app": name, "file": PATH, "read": read, "unread": unread, "required": required, "image": image,
         "notes": Vec::from_iter(notes.iter().map(note_as_json)),
     });
+    if let Some(summary) = summary {
+        json["summary"] = json!(summary);
+    }
     cli.show(&json, &text)
 }
 

@@ -1,4 +1,7 @@
-//! A Compose file and its override file → a plan. Services of one image are the processes of one app. Pure.
+//! A Compose file and its override file → a plan. Pure.
+//!
+//! A file with pulled images is a [`stack`]. For a file of the user's own code, or with `--service`, the services of
+//! one image are the processes of the app, and share their variables.
 
 mod addons;
 mod build;
@@ -14,6 +17,7 @@ mod probe;
 mod process;
 mod routes;
 mod service;
+mod stack;
 #[cfg(test)]
 mod tests;
 mod user;
@@ -47,6 +51,14 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
         plan.conceal(name, value);
     }
     let main = main(&all, folder.service, &dotenv)?;
+    if let Some((from, name)) = dotenv.read(&files.get("name")) {
+        plan.name(&from, &name);
+    }
+    let file = stack::File { top, files: &files, all: &all, folder, dotenv: &dotenv };
+    if folder.service.is_none() && stack::read(&file, main, plan)? {
+        rest(&files, true);
+        return Ok(());
+    }
     let (started, resting): (Vec<_>, Vec<_>) = all.iter().partition(|one| one.is_started(main, &dotenv));
     for service in resting {
         service.keys.leave(
@@ -59,9 +71,6 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     for service in &others {
         service.keys.leave(&service.advice());
     }
-    if let Some((from, name)) = dotenv.read(&files.get("name")) {
-        plan.name(&from, &name);
-    }
     if own.is_empty() {
         top.get("services").remark("none of the services is an app, so this folder is built and gets the add-ons");
     }
@@ -73,7 +82,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     for (server, name) in servers.iter().zip(wiring::write(plan, &addons, &variables)) {
         addons::settings(server, &name);
     }
-    rest(&files);
+    rest(&files, false);
     Ok(())
 }
 
@@ -123,7 +132,7 @@ fn main<'s, 'a>(
     }))
 }
 
-fn rest(files: &Merged<'_>) {
+fn rest(files: &Merged<'_>, is_stack: bool) {
     for volume in files.get("volumes").nodes().flat_map(Node::entries) {
         if ["driver", "driver_opts"].iter().any(|key| volume.get(key).exists() && volume.get(key).peek() != "local") {
             volume.leave("for other storage, create the volume with `bko-install app volumes create --storage-class`");
@@ -133,8 +142,13 @@ fn rest(files: &Merged<'_>) {
     }
     files.get("version").needless("this is only the version of the file format");
     files.get("networks").needless("each app has a network of its own");
-    files.get("secrets").leave(process::SECRETS);
-    files.get("configs").leave(process::CONFIGS);
+    for (key, advice) in [("secrets", process::SECRETS), ("configs", process::CONFIGS)] {
+        if is_stack {
+            files.get(key).needless("each process has the files that its service mounts");
+        } else {
+            files.get(key).leave(advice);
+        }
+    }
     files.get("include").leave(&format!("other files are not read; {}", service::FLATTEN));
     for (_, extension) in files.entries().iter().filter(|(key, _)| key.starts_with("x-")) {
         extension.needless("this is imported wherever an alias refers to it");

@@ -9,11 +9,17 @@ use super::Node;
 /// Gives a file by its path from the current folder. None if nothing has that name.
 pub(super) type Load<'a> = &'a dyn Fn(&str) -> Option<io::Result<String>>;
 
+/// Gives the paths, from a folder, of all files below it. There are none if it is no folder.
+pub(super) type List<'a> = &'a dyn Fn(&str) -> Vec<String>;
+
 pub(super) struct Folder<'a> {
     /// Which of several services is the app.
     pub(super) service: Option<&'a str>,
     /// The top of a second Compose file, which overrides the first.
     pub(super) overriding: Option<Node<'a>>,
+    pub(super) list: Option<List<'a>>,
+    /// Whether the result must work without the folder.
+    pub(super) is_standalone: bool,
     /// The folder of the foreign file.
     own: &'a str,
     load: Load<'a>,
@@ -26,7 +32,8 @@ pub(super) fn relative<'p>(folder: &str, path: &'p str) -> Option<&'p str> {
 
 impl<'a> Folder<'a> {
     pub(super) fn of(file: &'a str, service: Option<&'a str>, load: Load<'a>) -> Self {
-        Self { service, overriding: None, own: file.rfind('/').map_or("", |end| &file[..=end]), load }
+        let own = file.rfind('/').map_or("", |end| &file[..=end]);
+        Self { service, overriding: None, list: None, is_standalone: false, own, load }
     }
 
     /// A path as the foreign file means it, seen from the current folder. None if it is outside of that.

@@ -56,6 +56,11 @@ impl<'a> Node<'a> {
         Origin { file: self.source.file.clone(), path: self.path.clone() }
     }
 
+    /// The value of a comment such as `# port: 80` at the top of its file.
+    pub(super) fn header(&self, key: &str) -> Option<&'a str> {
+        self.source.header.iter().find_map(|line| line.strip_prefix(key)?.strip_prefix(':')).map(str::trim)
+    }
+
     pub(super) fn get(&self, key: &str) -> Self {
         let child = self.child(key.into(), false, self.peek().get(key));
         self.see();

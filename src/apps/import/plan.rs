@@ -3,6 +3,7 @@
 
 mod names;
 mod settle;
+mod stack;
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,9 @@ pub(super) struct Plan {
     secrets: Secrets,
     names: Names,
     has_root: bool,
+    is_stack: bool,
+    /// Whether a service, a mount or a public port of a stack is not carried over.
+    has_loss: bool,
     notes: Vec<Note>,
 }
 
@@ -237,17 +241,21 @@ impl Plan {
 
     /// Mounts a volume, which the first deploy makes.
     pub(super) fn volume(&mut self, from: &Node<'_>, process: &str, volume: &Volume<'_>, path: &str) {
-        // Long paths differ at their end.
-        let mut end = volume.name;
-        while let Some((_, rest)) = end.split_once(['/', '\\']).filter(|_| end.len() > LONGEST_NAME) {
-            end = rest;
-        }
-        let name = self.names.unique("volume", volume.identity, &label_or(end, "data"), LONGEST_NAME);
+        let name = self.volume_name(volume);
         let changes = vec![
             set(&["volumes", &name, "size"], volume.size.unwrap_or(DEFAULT_VOLUME_SIZE)),
             push(&["processes", process, "volumes"], json!({"name": name, "path": path})),
         ];
         self.edit(from, changes, None);
+    }
+
+    fn volume_name(&mut self, volume: &Volume<'_>) -> String {
+        // Long paths differ at their end.
+        let mut end = volume.name;
+        while let Some((_, rest)) = end.split_once(['/', '\\']).filter(|_| end.len() > LONGEST_NAME) {
+            end = rest;
+        }
+        self.names.unique("volume", volume.identity, &label_or(end, "data"), LONGEST_NAME)
     }
 
     /// Asks for root if a pulled image has a volume in the home of root. A build gives that home to the user it adds.

@@ -20,6 +20,8 @@ pub(super) struct Source {
     pub(super) format: Format,
     pub(super) value: Value,
     pub(super) ledger: RefCell<Ledger>,
+    /// The comment lines at its top.
+    pub(super) header: Vec<String>,
     spellings: Vec<Spelling>,
 }
 
@@ -36,7 +38,7 @@ impl Source {
     pub(super) fn parse(file: &str, text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let name = file.rsplit('/').next().unwrap_or(file).to_ascii_lowercase();
-        let (value, format) = match name.rsplit('.').next() {
+        let (mut value, format) = match name.rsplit('.').next() {
             Some("toml") => (toml(file, text)?, Some(Format::Fly)),
             Some("json") => (json::parse(file, text)?, Some(Format::AppJson)),
             _ => (yaml(file, text)?, None),
@@ -52,7 +54,12 @@ impl Source {
         }
         let unknown = || format!("{file} is not an app.json, heroku.yml, fly.toml, render.yaml or Compose file");
         let format = format.or_else(|| format_of_yaml(&name, &value)).ok_or_else(unknown)?;
-        Ok(Self { file: file.into(), format, value, ledger: RefCell::default(), spellings: spellings(text) })
+        if format == Format::Compose {
+            merge_lists(&mut value);
+        }
+        let comments = text.lines().filter(|line| !line.trim().is_empty()).map_while(|line| line.strip_prefix('#'));
+        let header = comments.map(|line| line.trim().to_owned()).collect();
+        Ok(Self { file: file.into(), format, value, ledger: RefCell::default(), header, spellings: spellings(text) })
     }
 
     pub(super) fn top(&self) -> Node<'_> {
@@ -86,6 +93,23 @@ fn format_of_yaml(name: &str, top: &Value) -> Option<Format> {
     let by_name =
         named.into_iter().find(|(word, _)| name.starts_with(word) || name.starts_with(&format!("docker-{word}")));
     by_name.map(|(_, format)| format).or(by_shape)
+}
+
+/// Coolify's parser lets `<<` merge a list into `environment` or `volumes`, which YAML does not define.
+fn merge_lists(top: &mut Value) {
+    let services = top.get_mut("services").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
+    for keys in services.filter_map(Value::as_object_mut) {
+        for (_, value) in keys.iter_mut().filter(|(key, _)| ["environment", "volumes"].contains(&key.as_str())) {
+            let Some(mut items) = value["<<"].as_array().cloned() else { continue };
+            let own = value.as_object().into_iter().flatten().filter(|(name, _)| *name != "<<");
+            items.extend(own.map(|(name, own)| match own {
+                Value::Null => Value::String(name.clone()),
+                Value::String(text) => Value::String(format!("{name}={text}")),
+                other => Value::String(format!("{name}={other}")),
+            }));
+            *value = Value::Array(items);
+        }
+    }
 }
 
 fn count(value: &Value) -> usize {

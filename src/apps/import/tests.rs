@@ -32,14 +32,23 @@ pub(super) fn lines(imported: &Imported) -> String {
 
 /// The file that these become, and the notes, a line each.
 pub(super) fn import(files: &[(&str, &str)]) -> (Value, String) {
-    let imported = with(&request(), files).unwrap();
+    parsed(&request(), files)
+}
+
+/// The same with `--service`.
+pub(super) fn import_service(service: &str, files: &[(&str, &str)]) -> (Value, String) {
+    parsed(&Request { service: Some(service), ..request() }, files)
+}
+
+fn parsed(request: &Request<'_>, files: &[(&str, &str)]) -> (Value, String) {
+    let imported = with(request, files).unwrap();
     settings_file::parse("shpyrd.yaml", &imported.text).unwrap();
     (bko_base::document::parse_value(&imported.text).unwrap(), lines(&imported))
 }
 
-/// Imports a Compose file with these services, which are in flow style.
+/// Imports `web` of a Compose file with these services, which are in flow style.
 fn compose(services: &str) -> (Value, String) {
-    import(&[("compose.yaml", &format!("services: {{{services}}}"))])
+    import_service("web", &[("compose.yaml", &format!("services: {{{services}}}"))])
 }
 
 fn app_json(top: &Value) -> (Value, String) {
@@ -60,6 +69,11 @@ fn examples() -> Vec<PathBuf> {
 
 fn load(folder: &Path) -> impl Fn(&str) -> Option<std::io::Result<String>> {
     move |name| folder.join(name).exists().then(|| std::fs::read_to_string(folder.join(name)))
+}
+
+/// The value of `--service`, which an example may have in a file of that name.
+fn chosen_service(folder: &Path) -> Option<String> {
+    std::fs::read_to_string(folder.join("service")).ok().map(|name| name.trim().to_owned())
 }
 
 fn leaves(node: &Node<'_>) -> Vec<Vec<Step>> {
@@ -98,7 +112,8 @@ fn remove(top: &mut Value, path: &[Step]) {
 fn each_key_of_each_example_is_carried_over_or_named() {
     let mut lost = Vec::new();
     for folder in examples() {
-        let (load, request) = (load(&folder), request());
+        let service = chosen_service(&folder);
+        let (load, request) = (load(&folder), Request { service: service.as_deref(), ..request() });
         let outcome = |imported: Imported| (imported.text, imported.notes);
         let originals = sources(&request, &load).unwrap();
         let whole = outcome(translate(&originals, &request, &load).unwrap());
@@ -124,7 +139,9 @@ fn each_key_of_each_example_is_carried_over_or_named() {
 #[test]
 fn no_example_shows_a_secret_or_gets_a_warning() {
     for folder in examples() {
-        let imported = super::import(&request(), &load(&folder)).unwrap().unwrap();
+        let service = chosen_service(&folder);
+        let request = Request { service: service.as_deref(), ..request() };
+        let imported = super::import(&request, &load(&folder)).unwrap().unwrap();
         has(&format!("{}\n{}{}", folder.display(), imported.text, lines(&imported)), &[]);
         let warnings = settings_file::parse("shpyrd.yaml", &imported.text).unwrap().warnings;
         assert!(warnings.is_empty(), "{}: {warnings:?}", folder.display());

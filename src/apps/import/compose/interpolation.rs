@@ -199,14 +199,14 @@ impl Dotenv {
     }
 }
 
-fn split_name(text: &str) -> (&str, &str) {
+pub(super) fn split_name(text: &str) -> (&str, &str) {
     let is_part = |(at, letter): &(usize, char)| {
         letter.is_ascii_alphabetic() || *letter == '_' || (*at > 0 && letter.is_ascii_digit())
     };
     text.split_at(text.char_indices().take_while(is_part).count())
 }
 
-fn closing(text: &str) -> Option<usize> {
+pub(super) fn closing(text: &str) -> Option<usize> {
     let mut open = 1_usize;
     text.bytes().position(|byte| {
         open = open + usize::from(byte == b'{') - usize::from(byte == b'}');

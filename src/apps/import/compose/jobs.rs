@@ -4,8 +4,8 @@ use bko_apps_core::validate::RELEASE;
 
 use super::interpolation::Dotenv;
 use super::merged::Merged;
-use super::probe;
 use super::service::Service;
+use super::{hosts, probe};
 
 /// Services with one of these words in their names are run by hand.
 const TASKS: [&str; 9] = ["seed", "setup", "init", "test", "tests", "shell", "console", "cli", "lint"];
@@ -80,6 +80,33 @@ fn has_own_http_check(service: &Service<'_>, all: &[Service<'_>], dotenv: &Doten
 fn never_ends(command: &str) -> bool {
     let parts = Vec::from_iter(words(command).filter(|word| !word.is_empty()));
     parts.windows(2).any(|pair| ENDLESS.contains(&[pair[0], pair[1]]))
+}
+
+/// Whether a service of a stack is meant to end. A lasting one that is taken for a job would hold the release back.
+pub(super) fn runs_once(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
+    if is_awaited(service, all) {
+        return true;
+    }
+    let (keys, name) = (&service.keys, service.name.to_lowercase());
+    let command = ["entrypoint", "command"].map(|key| setting(&keys.get(key), dotenv).unwrap_or_default()).join(" ");
+    let listens = service.route.is_some() || keys.get("ports").exists() || keys.get("expose").exists();
+    let is_worker = words(&name).chain(command.split([' ', '"'])).any(|word| WORKERS.contains(&word));
+    let is_addressed = all.iter().filter(|other| other.name != service.name).any(|other| {
+        let mut entries = other.environment.entries.iter();
+        entries.any(|(name, entry)| service.answers_to(&hosts::in_variable(name, &entry.value.template)))
+    });
+    if listens || is_worker || is_addressed || never_ends(&command) {
+        return false;
+    }
+    let is_unwatched = setting(&keys.get("exclude_from_hc"), dotenv).is_some_and(|flag| flag == "true");
+    let is_checked = keys.get("healthcheck").get("test").exists();
+    match setting(&keys.get("restart"), dotenv).as_deref() {
+        Some("always" | "unless-stopped") => false,
+        Some("no" | "false") => is_unwatched || !is_checked,
+        Some("on-failure") if is_unwatched => true,
+        _ if is_unwatched => !command.trim().is_empty() || role(service, all, dotenv) != Role::Lasting,
+        _ => !is_checked && !command.trim().is_empty() && role(service, all, dotenv) != Role::Lasting,
+    }
 }
 
 pub(super) fn role(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> Role {

@@ -283,7 +283,7 @@ impl Links<'_, '_> {
 }
 
 /// Whether the name says that `redis` or `postgres` is meant as a kind.
-fn is_choice(name: &str) -> bool {
+pub(super) fn is_choice(name: &str) -> bool {
     let ends = "TYPE DRIVER ENGINE DIALECT ADAPTER CLIENT CONNECTION STORE STORAGE BACKEND PROVIDER VENDOR USER NAME";
     ends.split(' ').any(|end| name.to_ascii_uppercase().ends_with(end))
 }

@@ -12,11 +12,11 @@ use super::probe;
 use super::service::Service;
 
 /// Of several ports, one of these is that for requests.
-const USUAL: [u16; 6] = [80, 8080, 3000, 8000, 5000, 4000];
+pub(super) const USUAL: [u16; 6] = [80, 8080, 3000, 8000, 5000, 4000];
 /// Mostly for TLS or a debugger, although some apps serve plain HTTP there.
 const DOUBTFUL: [u16; 6] = [1234, 2345, 5005, 5678, 8443, 9443];
 /// Words in the names of variables, such as `SSH_LISTEN_PORT`, that give a port to another protocol.
-const OTHER_PROTOCOLS: [&str; 9] = ["SSH", "SFTP", "FTP", "SMTP", "IMAP", "POP3", "DNS", "LDAP", "MQTT"];
+pub(super) const OTHER_PROTOCOLS: [&str; 9] = ["SSH", "SFTP", "FTP", "SMTP", "IMAP", "POP3", "DNS", "LDAP", "MQTT"];
 const ONE_PORT: &str = "a process has one port, and the edge proxy serves only HTTP";
 
 /// An item of `ports` or `expose`.
@@ -62,7 +62,7 @@ impl<'a> Listed<'a> {
 }
 
 /// Whether a variable such as `SSH_PORT=10022` or `SMTP_ADDR=:2500` gives the port to one of these protocols.
-fn is_named_for(service: &Service<'_>, port: Option<u16>, protocols: &[&str]) -> bool {
+pub(super) fn is_named_for(service: &Service<'_>, port: Option<u16>, protocols: &[&str]) -> bool {
     service.environment.entries.iter().any(|(name, entry)| {
         let name = name.to_ascii_uppercase();
         // Earlier words may be the product's name, as in `LDAP_ADMIN_PORT`.
@@ -126,7 +126,7 @@ fn stated(service: &Service<'_>, command: &[String]) -> Option<u16> {
 }
 
 /// The port from which its health check fetches a page.
-fn checked(service: &Service<'_>, dotenv: &Dotenv) -> Option<u16> {
+pub(super) fn checked(service: &Service<'_>, dotenv: &Dotenv) -> Option<u16> {
     let test = service.keys.get("healthcheck").get("test").nodes().last()?.peek().to_string();
     probe::port(&dotenv.expand(&test).template, &service.hosts)
 }

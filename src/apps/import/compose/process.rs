@@ -241,7 +241,7 @@ fn health(check: &Merged<'_>, process: &str, port: Option<u16>, all: &[Service<'
     check.get("retries").needless("an instance that keeps failing its check is restarted");
 }
 
-fn resources(keys: &Merged<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan) {
+pub(super) fn resources(keys: &Merged<'_>, process: &str, dotenv: &Dotenv, plan: &mut Plan) {
     let at = |key| ["processes", process, key];
     let deploy = keys.get("deploy");
     let limits = deploy.get("resources").get("limits");

@@ -25,12 +25,21 @@ pub(super) struct Route {
 type Labels = [(String, String)];
 
 pub(super) fn of(service: &Service<'_>, folder: &Folder<'_>, dotenv: &Dotenv) -> Option<Route> {
+    combined(service, [coolify(service), dokploy(service, folder)], dotenv)
+}
+
+/// The same without the routes of templates.
+pub(super) fn of_proxy(service: &Service<'_>, dotenv: &Dotenv) -> Option<Route> {
+    combined(service, [None, None], dotenv)
+}
+
+fn combined(service: &Service<'_>, of_templates: [Option<Route>; 2], dotenv: &Dotenv) -> Option<Route> {
     let pairs = [service.keys.get("labels").pairs(), service.keys.get("deploy").get("labels").pairs()].concat();
     let labels = Vec::from_iter(pairs.into_iter().map(|(name, _, value)| {
         (name.to_lowercase(), dotenv.expand(&value.unwrap_or_default()).template.to_lowercase())
     }));
-    let all = [coolify(service), dokploy(service, folder), traefik(&labels), caddy(&labels), nginx_proxy(service)];
-    let route = all.into_iter().flatten().reduce(|first, next| Route {
+    let all = of_templates.into_iter().chain([traefik(&labels), caddy(&labels), nginx_proxy(service)]);
+    let route = all.flatten().reduce(|first, next| Route {
         port: first.port.or(next.port),
         is_guarded: first.is_guarded || next.is_guarded,
     })?;
@@ -65,7 +74,7 @@ fn coolify(service: &Service<'_>) -> Option<Route> {
     Some(Route { port, is_guarded })
 }
 
-fn coolify_address(variable: &str) -> Option<(&str, Option<u16>)> {
+pub(super) fn coolify_address(variable: &str) -> Option<(&str, Option<u16>)> {
     let rest = variable.strip_prefix("SERVICE_URL_").or_else(|| variable.strip_prefix("SERVICE_FQDN_"))?;
     let with_port = rest.rsplit_once('_').and_then(|(name, port)| Some((name, Some(amounts::port(port)?))));
     Some(with_port.unwrap_or((rest, None)))

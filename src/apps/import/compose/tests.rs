@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use crate::import::Request;
-use crate::import::tests::{has, import, request, with};
+use crate::import::tests::{has, import, import_service, request, with};
 
 const SERVERS: &str = "
   postgres: {image: 'postgres:17', container_name: pg, environment: {POSTGRES_PASSWORD: s3cr3t, POSTGRES_DB: shop}}
@@ -12,7 +12,10 @@ const SERVERS: &str = "
 
 /// What becomes of an app with these variables beside those servers.
 fn beside_servers(variables: &Value) -> (Value, String) {
-    import(&[("compose.yaml", &format!("services:\n  web: {{build: ., environment: {variables}}}{SERVERS}"))])
+    import_service(
+        "web",
+        &[("compose.yaml", &format!("services:\n  web: {{build: ., environment: {variables}}}{SERVERS}"))],
+    )
 }
 
 #[test]
@@ -159,7 +162,7 @@ services:
   db: {build: ./db}
 ";
     let files = [("docker-compose.yml", text), ("db/Dockerfile", "FROM postgis/postgis:16 AS base\nFROM base\n")];
-    let (file, notes) = import(&files);
+    let (file, notes) = import_service("back", &files);
     let want = json!({
         "web": {"command": "serve --port 8000", "port": 8000},
         "mail": {"command": ["sh", "-c", "send"]},
@@ -228,7 +231,7 @@ fn a_mount_that_is_left_out_says_what_is_lost() {
         ("build: .", "ro", false, true),
     ] {
         let text = format!("services: {{web: {{{origin}, volumes: ['./public/system:/app/public/system:{mode}']}}}}");
-        let (_, notes) = import(&[("compose.yaml", &text)]);
+        let (_, notes) = import_service("web", &[("compose.yaml", &text)]);
         has(&notes, &["volumes[0]: it is not mounted"]);
         assert_eq!((notes.contains("lost on a restart"), notes.contains("copy")), (is_lost, can_copy), "{notes}");
     }

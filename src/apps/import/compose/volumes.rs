@@ -9,10 +9,10 @@ use super::interpolation::Dotenv;
 use super::service::Service;
 
 /// A volume on such a folder keeps what the image has there. Ours starts empty, and would hide it.
-const DEPENDENCIES: [&str; 9] =
+pub(super) const DEPENDENCIES: [&str; 9] =
     ["node_modules", "bundle", "gems", "vendor", "venv", ".venv", ".next", "_build", "deps"];
 /// A mounted folder with one of these as a word of its name, on either side, holds what the app writes.
-const DATA: [&str; 5] = ["data", "upload", "uploads", "storage", "media"];
+pub(super) const DATA: [&str; 5] = ["data", "upload", "uploads", "storage", "media"];
 
 struct Mount<'a> {
     from: Node<'a>,

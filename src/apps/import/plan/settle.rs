@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::{Change, Edit, Plan};
 use crate::import::note::{Kind, Note};
-use crate::import::{Imported, Request, emit};
+use crate::import::{Imported, Request, Summary, emit};
 
 type Settings = Map<String, Value>;
 
@@ -37,7 +37,9 @@ impl Edit {
                 None => change.value.get(key).is_some(),
             })
         };
-        self.below(&["processes"]).filter(|name| *name != validate::WEB && self.changes.iter().any(is_vital))
+        let is_image = self.changes.iter().any(|change| change.path.get(2).is_some_and(|key| key == "image"));
+        let name = self.below(&["processes"])?;
+        (is_image || (name != validate::WEB && self.changes.iter().any(is_vital))).then_some(name)
     }
 }
 
@@ -49,8 +51,9 @@ impl Plan {
         settings.extend([("name".into(), name.clone().into()), ("create".into(), true.into())]);
         let config = settings.get("config").and_then(Value::as_object).into_iter().flatten();
         let required = config.filter(|(_, var)| var["required"] == true && var["generate"] != true);
-        let required = required.map(|(name, _)| name.clone()).collect();
+        let required: Vec<String> = required.map(|(name, _)| name.clone()).collect();
         let unsaved = self.release_without_volume(&settings);
+        let stack = self.is_stack.then(|| (Value::Object(settings.clone()), self.is_whole(&settings)));
         let mut text = format!("# Generated from {}.\n", printable::line(&self.files.join(" and "), 200));
         text.extend(
             self.image.iter().map(|image| format!("# Deploy it with `bko-install app deploy --image {image}`.\n")),
@@ -63,8 +66,23 @@ impl Plan {
         for note in &mut notes {
             note.advice = printable::line(&self.secrets.hide(&note.advice), 400);
         }
+        let summary = stack.map(|(settings, whole)| Summary::of(&settings, &required, &notes, whole));
         let Self { image, has_root: needs_root, .. } = self;
-        Imported { name, text, read: Vec::new(), unread: Vec::new(), notes, required, image, needs_root }
+        Imported { name, text, read: Vec::new(), unread: Vec::new(), notes, required, image, needs_root, summary }
+    }
+
+    /// Whether the settings have every service, mount and public port.
+    fn is_whole(&self, settings: &Settings) -> bool {
+        let vital = ["image", "command", "args", "volumes", "files", "port", "sites", "publicPorts"];
+        let is_vital = |change: &&Change| {
+            change.path[0] == "bindings" || change.path.get(2).is_some_and(|key| vital.contains(&key.as_str()))
+        };
+        // A change that was admitted changes nothing when it is applied again.
+        let mut again = Value::Object(settings.clone());
+        let mut changes = self.edits.iter().flat_map(|edit| &edit.changes).filter(is_vital);
+        !self.has_loss
+            && changes.all(|change| change.apply(&mut again).is_some())
+            && again.as_object() == Some(settings)
     }
 
     /// Says so if the release command lacks a volume of `web`, or one whose path it names.
@@ -90,7 +108,9 @@ impl Plan {
             giver.is_none()
         }));
         // Where a volume and more instances exclude each other, the data is what must stay.
-        edits.sort_by_key(|edit| edit.below(&["volumes"]).is_none());
+        if !self.is_stack {
+            edits.sort_by_key(|edit| edit.below(&["volumes"]).is_none());
+        }
         loop {
             let mut draft = Draft::default();
             self.admit(&mut draft, &edits);
@@ -138,7 +158,8 @@ impl Plan {
     fn with(&self, settings: Settings, edits: &[&Edit]) -> Result<Settings, String> {
         let mut all = Value::Object(settings);
         for change in edits.iter().flat_map(|edit| &edit.changes) {
-            if self.has_secret(&change.value) {
+            // The reader of a stack has replaced the secrets of env files, and the others are in the Compose file.
+            if !self.is_stack && self.has_secret(&change.value) {
                 let advice =
                     "this seems to contain a secret; store the secret in a config var, and add the rest to shpyrd.yaml";
                 return Err(advice.into());
@@ -149,7 +170,7 @@ impl Plan {
         }
         let settings = all.as_object_mut().map(std::mem::take).unwrap_or_default();
         let file = settings_file::parse("", &self.text(settings.clone())).map_err(|fault| fault.message)?;
-        check(&file.settings)?;
+        check(&file.settings, self.is_stack)?;
         Ok(settings)
     }
 
@@ -213,7 +234,7 @@ fn merge(place: &mut Value, new: &Value) -> Option<()> {
 }
 
 /// What a deploy checks, and what only the API server or the controller would find.
-fn check(spec: &AppSpec) -> Result<(), String> {
+fn check(spec: &AppSpec, is_stack: bool) -> Result<(), String> {
     let mut config = Config::default();
     (config.routing.mode, config.routing.domain) = (RoutingMode::Edge, "apps.invalid".into());
     validate::spec(spec, &config).map_err(|problem| problem.message)?;
@@ -231,7 +252,7 @@ fn check(spec: &AppSpec) -> Result<(), String> {
             return Err(format!("processes.{name}.port: expected 1 to 65535"));
         }
         for volume in process.volumes.iter().map(|mount| &mount.name) {
-            if most > 1 || mounted.insert(volume, name).is_some_and(|other| other != name) {
+            if most > 1 || (!is_stack && mounted.insert(volume, name).is_some_and(|other| other != name)) {
                 let cure = format!("set volumes.{volume}.shared if the cluster has such storage");
                 return Err(format!(
                     "the volume {volume} can be mounted by only one instance of one process type; {cure}"

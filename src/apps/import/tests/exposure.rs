@@ -1,6 +1,6 @@
 //! Which service gets requests, on which port, and from whom.
 
-use super::{Request, compose, has, import, request, with};
+use super::{Request, compose, has, import, import_service, request, with};
 
 #[test]
 fn the_published_service_is_the_app_and_another_stays_private() {
@@ -17,7 +17,9 @@ fn the_published_service_is_the_app_and_another_stays_private() {
         let text = format!("services: {{{api}, db: {{image: redis}}, chat: {{image: chat, {keys}}}}}");
         let files = [("compose.yaml", text.as_str())];
         let chat = with(&request(), &files).unwrap();
-        assert_eq!((chat.image.as_deref(), chat.text.contains("exposure")), (Some("chat"), false), "{keys}");
+        let summary = chat.summary.unwrap();
+        let public = Vec::from_iter(summary.hosts.iter().map(|host| summary.images[&host.process].as_str()));
+        assert_eq!((public, chat.text.contains("exposure")), (vec!["chat"], false), "{keys}");
         has(&with(&Request { service: Some("api"), ..request() }, &files).unwrap().text, &["exposure: internal"]);
     }
 }
@@ -60,7 +62,11 @@ fn a_service_behind_a_proxy_is_public_only_if_the_proxy_forwards_everything() {
         ("location / { root /srv; } location /hooks { proxy_pass http://web:8000; }", false),
         ("", false),
     ] {
-        assert_eq!(import(&[("compose.yaml", text), ("site", site)]).0["exposure"].is_null(), is_public, "{site}");
+        assert_eq!(
+            import_service("web", &[("compose.yaml", text), ("site", site)]).0["exposure"].is_null(),
+            is_public,
+            "{site}"
+        );
     }
 }
 
@@ -69,7 +75,7 @@ fn a_tool_with_a_domain_is_the_app() {
     let text = "services: {db: {image: mysql}, token: {image: curl}, ui: {image: phpmyadmin}}";
     let template = "[[config.domains]]\nserviceName = 'ui'\nport = 81";
     let imported = with(&request(), &[("compose.yaml", text), ("template.toml", template)]).unwrap();
-    has(&imported.text, &["--image phpmyadmin", "port: 81"]);
+    has(&imported.text, &["  web:\n    image: phpmyadmin", "port: 81"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{app_json, compose, has, import};
+use super::{app_json, compose, has, import, import_service};
 
 #[test]
 fn only_a_migration_that_runs_and_ends_is_the_release_command() {
@@ -41,7 +41,7 @@ fn a_login_or_the_hash_of_a_password_is_asked_for() {
     ] {
         let text = format!("services: {{web: {{image: a, environment: {{{name}: $VALUE}}}}}}");
         for (file, notes) in [
-            import(&[("compose.yaml", &text), (".env", &format!("VALUE='{value}'"))]),
+            import_service("web", &[("compose.yaml", &text), (".env", &format!("VALUE='{value}'"))]),
             import(&[("fly.toml", &format!("env = {{{name} = '{value}'}}"))]),
             app_json(&json!({"env": {name: value}})),
         ] {
@@ -56,7 +56,7 @@ fn a_login_or_the_hash_of_a_password_is_asked_for() {
 #[test]
 fn values_that_come_from_an_env_file_are_named() {
     let text = "services: {web: {image: a, env_file: app.env, environment: [B=x$B, C, 'D=${D:-1}', E=1]}}";
-    let (_, notes) = import(&[("compose.yaml", text), (".env", "B=1\nC=1"), ("app.env", "A=1")]);
+    let (_, notes) = import_service("web", &[("compose.yaml", text), (".env", "B=1\nC=1"), ("app.env", "A=1")]);
     has(&notes, &["before you commit: A, B, C\n"]);
 }
 

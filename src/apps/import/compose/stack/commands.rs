@@ -1,0 +1,143 @@
+//! `entrypoint`, `command` and `healthcheck` → the commands of a process, as Kubernetes expands them. Pure.
+
+use std::time::Duration;
+
+use bko_base::shell;
+
+use super::super::merged::Merged;
+use super::member::{Member, Words};
+use super::template::{self, Reference};
+use super::variables::Variables;
+use crate::import::{Plan, amounts, words};
+
+/// Six failed checks restart an instance, which Compose never does. With this interval that takes a minute.
+const SHORTEST_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A list, or a line that no shell reads.
+pub(super) fn read<'a>(key: &Merged<'a>, variables: &mut Variables) -> Option<Words<'a>> {
+    let from = key.last()?;
+    if let Some(written) = from.words() {
+        return Some(Words { words: written.iter().map(|word| variables.expand(word)).collect(), from });
+    }
+    // Compose splits the line after it has substituted the variables, so a default may be several words, or none.
+    let is_several = |default: &str| default.contains([' ', '\t', '\n', '"', '\'', '\\']);
+    let line = template::replace(&variables.expand(&from.text()?), |found| {
+        let text = template::with_defaults(found.written);
+        if is_several(found.written) || (text.is_empty() && open_quote(found.before).is_none()) {
+            return text;
+        }
+        found.written.to_owned()
+    });
+    Some(Words { words: words::split(&from, &line)?, from })
+}
+
+pub(super) fn read_check<'a>(key: &Merged<'a>, variables: &mut Variables) -> Option<Words<'a>> {
+    let from = key.last()?;
+    let written = from.words().or_else(|| Some(vec!["CMD-SHELL".to_owned(), from.text()?]))?;
+    Some(Words { words: written.iter().map(|word| variables.expand(word)).collect(), from })
+}
+
+/// The quote that is still open at the end of a shell's line.
+fn open_quote(line: &str) -> Option<char> {
+    let (mut open, mut letters) = (None, line.chars());
+    while let Some(letter) = letters.next() {
+        match (letter, open) {
+            ('\\', None | Some('"')) => {
+                letters.next();
+            }
+            ('"' | '\'', None) => open = Some(letter),
+            _ if open == Some(letter) => open = None,
+            _ => {}
+        }
+    }
+    open
+}
+
+/// The name of a variable of the process that has this value. A command can read no other.
+fn holder(member: &mut Member<'_, '_>, found: &Reference<'_>) -> String {
+    let is_word = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    if let Some((name, _)) = member.env.iter().find(|(name, (_, value))| value == found.written && is_word(name)) {
+        return name.clone();
+    }
+    let mut name = format!("COMPOSE_{}", found.name);
+    while member.env.contains_key(&name) {
+        name.push('_');
+    }
+    member.env.insert(name.clone(), (member.service.node.clone(), found.written.to_owned()));
+    name
+}
+
+/// Adds the variables that the commands read to the member's `env`, so it comes before that is written.
+pub(super) fn write(member: &mut Member<'_, '_>, plan: &mut Plan) {
+    let process = member.process.clone();
+    let copy = |command: &Option<Words<'_>>| command.as_ref().map(|command| command.words.clone());
+    let (mut entrypoint, mut command) = (copy(&member.entrypoint), copy(&member.command));
+    // An empty entrypoint removes the image's, and the command is then the program.
+    if entrypoint.as_ref().is_some_and(|words| words.iter().all(String::is_empty)) {
+        entrypoint = command.take();
+    }
+    for (key, written) in [("command", entrypoint), ("args", command)] {
+        let Some(written) = written.filter(|words| !words.is_empty()) else { continue };
+        let mut words = Vec::new();
+        for word in &written {
+            words.push(template::replace(word, |found| format!("$({})", holder(member, found))));
+        }
+        // For a built image, `/bin/sh -c LINE` is how a line is stored, and a line goes through the entrypoint.
+        if key == "command" && member.service.is_built() && words[0] == "/bin/sh" {
+            words[0] = "sh".into();
+        }
+        plan.put(&member.service.node, &["processes", &process, key], words);
+    }
+}
+
+/// The kubelet expands no variable of a Secret in the command of a check, so a shell must do that.
+fn in_shell(member: &mut Member<'_, '_>, line: &str) -> Vec<String> {
+    let line = template::replace(line, |found| {
+        let name = holder(member, found);
+        if open_quote(found.before) == Some('\'') { format!("'\"$${{{name}}}\"'") } else { format!("$${{{name}}}") }
+    });
+    vec!["/bin/sh".into(), "-c".into(), line]
+}
+
+/// The same for its health check.
+pub(super) fn write_check(member: &mut Member<'_, '_>, variables: &mut Variables, plan: &mut Plan) {
+    let (check, process) = (member.service.keys.get("healthcheck"), member.process.clone());
+    let at = |key: &'static str| ["processes", process.as_str(), "healthCheck", key];
+    let test = member.check.as_ref().map(|test| (test.from.clone(), test.words.clone()));
+    let is_none = test.as_ref().is_some_and(|(_, words)| words.first().is_some_and(|form| form == "NONE"));
+    if is_none || check.get("disable").last().and_then(|flag| flag.flag()) == Some(true) {
+        plan.put(&member.service.node, &at("disabled"), true);
+        return check.take();
+    }
+    if let Some((from, words)) = test {
+        match words.as_slice() {
+            [form, line @ ..] if form == "CMD-SHELL" && !line.is_empty() => {
+                plan.put(&from, &at("command"), in_shell(member, &line.join(" ")));
+            }
+            // The image may have no shell, so defaults are written out.
+            [form, words @ ..] if form == "CMD" && !words.is_empty() => {
+                if words.iter().all(|word| template::plain(word).is_some()) {
+                    let words = Vec::from_iter(words.iter().map(|word| template::with_defaults(word)));
+                    plan.put(&from, &at("command"), words);
+                } else {
+                    let words = Vec::from_iter(words.iter().map(|word| shell::quote(&template::with_defaults(word))));
+                    plan.put(&from, &at("command"), in_shell(member, &words.join(" ")));
+                }
+            }
+            _ => from.leave("expected a list that begins with CMD, CMD-SHELL or NONE"),
+        }
+    }
+    for key in ["interval", "timeout"] {
+        let Some(from) = check.get(key).last() else { continue };
+        let time = from.text().and_then(|text| variables.plain(&text)).unwrap_or_default();
+        if key == "interval" && humantime::parse_duration(&time).is_ok_and(|time| time < SHORTEST_INTERVAL) {
+            from.needless("it is checked every second while it starts, and then every 10 seconds");
+        } else {
+            amounts::set_time(plan, &from, &at(key), Some(time), Duration::from_secs(1));
+        }
+    }
+    for key in ["start_period", "start_interval"] {
+        check.get(key).needless("a process can take up to `rollout.deadline` to start");
+    }
+    check.get("retries").needless("an instance is restarted after six failed checks, which take at least a minute");
+}

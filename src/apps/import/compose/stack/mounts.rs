@@ -1,0 +1,193 @@
+//! `volumes`, `volumes_from`, `configs` and `secrets` of a service in a stack → volumes and mounted files. Pure.
+
+mod source;
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+pub(super) use self::source::is_socket;
+use super::super::service::Service;
+use super::member::{Kind, Member, Mount};
+use super::variables::Variables;
+use super::{File, databases, template};
+use crate::import::{Node, Plan, Volume};
+
+/// The templates of the files that a template brings along, by the source that mounts them.
+pub(super) type Provided = BTreeMap<String, String>;
+
+/// An item of `volumes`.
+struct Written {
+    source: String,
+    target: String,
+    sub_path: Option<String>,
+    is_read_only: bool,
+}
+
+fn is_path(source: &str) -> bool {
+    source.starts_with(['/', '.', '~'])
+}
+
+/// A path without `.` and repeated slashes. A relative one begins with `./` or `../`.
+pub(super) fn normalized(path: &str) -> String {
+    let parts = Vec::from_iter(path.split('/').filter(|part| !["", "."].contains(part)));
+    match parts.first() {
+        _ if path.starts_with('/') => format!("/{}", parts.join("/")),
+        None => ".".into(),
+        Some(&(".." | "~")) => parts.join("/"),
+        Some(_) => format!("./{}", parts.join("/")),
+    }
+}
+
+/// `[SOURCE:]TARGET[:MODE]`, or the long syntax.
+fn parse(from: &Node<'_>, variables: &mut Variables) -> Option<Written> {
+    let mut text = |node: &Node<'_>| variables.plain(&node.text().unwrap_or_default());
+    let (source, target, sub_path, is_read_only) = if from.peek().is_object() {
+        let sub_path = text(&from.get("volume").get("subpath")).filter(|path| !path.is_empty());
+        let is_read_only = from.get("read_only").flag() == Some(true);
+        (text(&from.get("source"))?, text(&from.get("target"))?, sub_path, is_read_only)
+    } else {
+        let line = text(from)?;
+        let (rest, mode) = line.rsplit_once(':').filter(|(_, last)| !last.starts_with('/')).unwrap_or((&line, ""));
+        let (source, target) = rest.rsplit_once(':').unwrap_or(("", rest));
+        (source.to_owned(), target.to_owned(), None, mode.split(',').any(|option| option == "ro"))
+    };
+    let is_bind = is_path(&source) || source.contains('/') || (from.peek()["type"] == "bind" && !source.is_empty());
+    let source = if is_bind { normalized(&source) } else { source };
+    target.starts_with('/').then(|| Written { source, target: normalized(&target), sub_path, is_read_only })
+}
+
+/// The files that Coolify writes from the key `content` of a mount. Another service may mount them too.
+pub(super) fn contents(services: &[&Service<'_>], variables: &mut Variables) -> Provided {
+    let items = services.iter().flat_map(|service| service.keys.get("volumes").items());
+    let files = items.filter_map(|from| {
+        let content = from.peek()["content"].as_str()?;
+        Some((parse(&from, variables)?.source, template::literal(content)))
+    });
+    files.collect()
+}
+
+pub(super) fn read<'a>(
+    service: &Service<'a>,
+    file: &File<'_, 'a>,
+    provided: &Provided,
+    variables: &mut Variables,
+) -> Vec<Mount<'a>> {
+    let (mut mounts, is_coolify) = (Vec::<Mount<'a>>::new(), variables.is_coolify);
+    let sources = source::Sources { service, folder: file.folder, provided, is_coolify };
+    for from in service.keys.get("volumes").items() {
+        let found = match (parse(&from, variables), from.peek()["content"].as_str()) {
+            _ if from.peek()["type"] == "tmpfs" => {
+                vec![(String::new(), Kind::Needless("a process has a writable file system"))]
+            }
+            (None, _) => {
+                let advice = "expected [SOURCE:]TARGET[:MODE] with a full path as its target, and no required variable";
+                vec![(String::new(), Kind::Lost(advice.into()))]
+            }
+            (Some(written), Some(content)) => {
+                vec![(written.target, Kind::File { text: template::literal(content), path: None })]
+            }
+            (Some(written), None) => sources.resolve(&written),
+        };
+        from.take();
+        for (target, kind) in found {
+            for earlier in mounts.iter_mut().filter(|earlier| !target.is_empty() && earlier.target == target) {
+                earlier.kind = Kind::Needless("a later mount uses the same path");
+            }
+            mounts.push(Mount { from: from.clone(), target, kind });
+        }
+    }
+    for (key, folder) in [("configs", ""), ("secrets", "/run/secrets")] {
+        for from in service.keys.get(key).items() {
+            let name = from.text().or_else(|| from.get("source").text()).unwrap_or_default();
+            let target = from.get("target").text().and_then(|path| variables.plain(&path)).unwrap_or(name.clone());
+            let target = normalized(&if target.starts_with('/') { target } else { format!("{folder}/{target}") });
+            let defined = file.files.get(key).get(&name);
+            let text = |key: &str| defined.get(key).last().and_then(|node| node.text());
+            let kind = if let Some(path) = text("file").and_then(|path| variables.plain(&path)) {
+                sources.file(&normalized(&path)).unwrap_or_else(|| Kind::Lost(source::NO_TEXT.into()))
+            } else if let Some(written) = text("content").or(text("environment").map(|name| format!("${{{name}:?}}"))) {
+                Kind::File { text: variables.expand(&written), path: None }
+            } else {
+                Kind::Lost("this is defined outside the file; add it to the process's `files`".into())
+            };
+            mounts.push(Mount { from, target, kind });
+        }
+    }
+    mounts
+}
+
+/// Gives each member the mounts of the services in its `volumes_from`.
+pub(super) fn inherit(members: &mut [Member<'_, '_>]) {
+    let own = BTreeMap::from_iter(members.iter().map(|member| (member.service.name.clone(), member.mounts.clone())));
+    for member in members {
+        for from in member.service.keys.get("volumes_from").items() {
+            let written = from.text().unwrap_or_default();
+            let (name, mode) = written.split_once(':').unwrap_or((&written, ""));
+            let Some(mounts) = own.get(name).filter(|mounts| !mounts.is_empty()) else {
+                let kind = Kind::Lost("this names no service with mounts; mount a named volume in both".into());
+                member.mounts.push(Mount { from, target: String::new(), kind });
+                continue;
+            };
+            for mut mount in mounts.iter().cloned() {
+                if let Kind::Volume { is_read_only, .. } = &mut mount.kind {
+                    *is_read_only |= mode == "ro";
+                }
+                if member.mounts.iter().all(|known| known.target != mount.target) {
+                    member.mounts.push(Mount { from: from.clone(), ..mount });
+                }
+            }
+        }
+    }
+}
+
+/// The outermost mounted folder that has `source` in it, and the way from there. Both are one volume.
+fn outermost<'m>(source: &'m str, members: &'m [Member<'_, '_>]) -> (&'m str, Option<&'m str>) {
+    let outer = members.iter().flat_map(|member| &member.mounts).filter_map(|mount| match &mount.kind {
+        Kind::Volume { source: outer, .. } if is_path(outer) => {
+            Some((outer.as_str(), Some(source.strip_prefix(outer.as_str())?.strip_prefix('/')?)))
+        }
+        _ => None,
+    });
+    outer.min_by_key(|(outer, _)| outer.len()).unwrap_or((source, None))
+}
+
+pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], plan: &mut Plan) {
+    for Mount { from, target, kind } in &member.mounts {
+        let mut mount = json!({"path": target});
+        match kind {
+            Kind::Needless(why) => from.needless(why),
+            Kind::Lost(advice) => plan.lose(from, advice),
+            Kind::File { text, path } => {
+                match path {
+                    Some(path) => mount["source"] = json!(path),
+                    None if template::names(text).is_empty() => mount["content"] = json!(text.replace("$$", "$")),
+                    None => mount = json!({"path": target, "expand": true, "content": text}),
+                }
+                if text.starts_with("#!") {
+                    mount["executable"] = json!(true);
+                }
+                plan.append(from, &["processes", &member.process, "files"], mount);
+            }
+            Kind::Volume { source, sub_path, is_read_only } => {
+                let (identity, inner) = outermost(source, members);
+                if let Some(path) = sub_path.as_deref().or(inner) {
+                    mount["subPath"] = json!(path);
+                }
+                if *is_read_only {
+                    mount["readOnly"] = json!(true);
+                }
+                // Docker fills a volume from the image, and a folder of the host hides the image's files.
+                if is_path(source) {
+                    from.remark("this folder becomes a volume, which starts empty");
+                    mount["fill"] = json!(false);
+                } else if member.service.is_built() {
+                    mount["fill"] = json!(true);
+                }
+                let stop_for_backup = !is_read_only && databases::is_database(member.service);
+                let volume = Volume { identity, name: identity, size: None };
+                plan.mount(from, &member.process, &volume, mount, stop_for_backup);
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! What the source of a mount is: a volume, a file, a folder of files, or a part of the node. Pure.
+
+use super::super::super::service::Service;
+use super::super::super::volumes::{DATA, DEPENDENCIES};
+use super::super::process::NODE;
+use super::super::{databases, template};
+use super::{Kind, Provided, Written, is_path};
+use crate::import::Folder;
+
+pub(super) const NO_TEXT: &str =
+    "this is not a text file of up to 256 KiB in this folder; add it to the process's `files`, or to an image";
+const LARGEST_FILE: usize = 256 << 10;
+/// Of one mounted folder.
+const MOST_FILES: usize = 50;
+/// The folders of the node's own system.
+const SYSTEM: [&str; 12] = [
+    "/bin",
+    "/boot",
+    "/dev",
+    "/etc",
+    "/lib",
+    "/proc",
+    "/run",
+    "/sys",
+    "/usr",
+    "/var/lib/docker",
+    "/var/log",
+    "/var/run",
+];
+
+pub(in crate::import::compose::stack) fn is_socket(source: &str) -> bool {
+    ["docker.sock", "podman.sock", "containerd.sock"].iter().any(|name| source.ends_with(name))
+}
+
+fn is_in(path: &str, folder: &str) -> bool {
+    path.strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn last_part(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+pub(super) struct Sources<'r, 'a> {
+    pub(super) service: &'r Service<'a>,
+    pub(super) folder: &'r Folder<'r>,
+    pub(super) provided: &'r Provided,
+    pub(super) is_coolify: bool,
+}
+
+impl Sources<'_, '_> {
+    /// What appears in the process, by its path.
+    pub(super) fn resolve(&self, written: &Written) -> Vec<(String, Kind)> {
+        let Written { source, target, .. } = written;
+        let kind = if ["/etc/localtime", "/etc/timezone"].contains(&target.as_str()) && self.file(source).is_none() {
+            Kind::Needless("a process has the time zone of its image; set TZ in its `env` for another")
+        } else if source == "/dev/urandom" {
+            Kind::Needless("every process has the kernel's random devices")
+        } else if is_socket(source) {
+            Kind::Lost(format!("the Docker socket is refused, because {NODE}; the process runs without it"))
+        } else if source == "/" || SYSTEM.iter().any(|folder| is_in(source, folder)) {
+            Kind::Lost(format!("this part of the node is not mounted, because {NODE}"))
+        } else if self.service.is_built() && DEPENDENCIES.contains(&last_part(target)) {
+            Kind::Needless("the image has these files")
+        } else if !is_path(source) {
+            self.volume(written)
+        } else if let Some(file) = self.file(source) {
+            file
+        } else {
+            return self.folder(written);
+        };
+        vec![(target.clone(), kind)]
+    }
+
+    fn volume(&self, written: &Written) -> Kind {
+        let anonymous = || format!("{}-{}", self.service.name, written.target.replace('/', "-"));
+        let source = if written.source.is_empty() { anonymous() } else { written.source.clone() };
+        Kind::Volume { source, sub_path: written.sub_path.clone(), is_read_only: written.is_read_only }
+    }
+
+    /// A text file of the template or of the folder.
+    pub(super) fn file(&self, source: &str) -> Option<Kind> {
+        if let Some(text) = self.provided.get(source) {
+            return Some(Kind::File { text: text.clone(), path: None });
+        }
+        let path = self.folder.path(source).filter(|_| source.starts_with('.'))?;
+        let text = self.folder.text(&path).filter(|text| text.len() <= LARGEST_FILE && !text.contains('\0'))?;
+        Some(Kind::File { text: template::literal(&text), path: (!self.folder.is_standalone).then_some(path) })
+    }
+
+    /// The paths, from a folder, of the files in it.
+    fn below(&self, source: &str) -> Vec<String> {
+        let provided = self.provided.keys().filter_map(|path| path.strip_prefix(source)?.strip_prefix('/'));
+        let mut names = Vec::from_iter(provided.map(str::to_owned));
+        if let Some((list, path)) = self.folder.list.zip(self.folder.path(source)) {
+            names.extend(list(&path));
+        }
+        names.retain(|name| ![".gitkeep", ".gitignore", ".keep", ".DS_Store"].contains(&last_part(name)));
+        names.sort();
+        names.dedup();
+        names
+    }
+
+    /// A folder of a few text files is mounted as those files, and one that is written to becomes a volume.
+    fn folder(&self, written: &Written) -> Vec<(String, Kind)> {
+        let Written { source, target, is_read_only, .. } = written;
+        let lost = |advice: &str| vec![(target.clone(), Kind::Lost(advice.to_owned()))];
+        let names = self.below(source);
+        let has_extension = |path: &str| {
+            last_part(path).rsplit_once('.').is_some_and(|(stem, end)| !stem.is_empty() && !["", "d"].contains(&end))
+        };
+        // Coolify makes a folder of every source that has no `content`.
+        if names.is_empty() && !self.is_coolify && has_extension(source) && has_extension(target) {
+            return lost(NO_TEXT);
+        }
+        let mut words = [source, target].into_iter().flat_map(|path| last_part(path).split(['-', '_', '.']));
+        let is_database = databases::is_database(self.service) && target.starts_with("/var/lib/");
+        if !is_read_only && (is_database || words.any(|word| DATA.contains(&word))) {
+            return vec![(target.clone(), self.volume(written))];
+        }
+        if self.service.is_built() {
+            return lost("this folder is not mounted; copy its files into the image, or mount a named volume");
+        }
+        if names.is_empty() && *is_read_only && !source.starts_with('.') {
+            return lost("this folder of the host does not exist here; mount a volume, and copy its files into that");
+        }
+        let file = |name: &String| Some((format!("{target}/{name}"), self.file(&format!("{source}/{name}"))?));
+        let files = (names.len() <= MOST_FILES).then(|| names.iter().map(file).collect::<Option<Vec<_>>>()).flatten();
+        let Some(files) = files else {
+            let advice = format!(
+                "this folder has more than {MOST_FILES} files, or one that is large or no text; copy them into an \
+                 image or a volume"
+            );
+            let volume = (!is_read_only).then(|| (target.clone(), self.volume(written)));
+            return volume.into_iter().chain([(String::new(), Kind::Lost(advice))]).collect();
+        };
+        let needs_volume = files.is_empty() || !(*is_read_only || target.starts_with("/docker-entrypoint"));
+        needs_volume.then(|| (target.clone(), self.volume(written))).into_iter().chain(files).collect()
+    }
+}

@@ -1,0 +1,154 @@
+//! `ports` of a service in a stack → the ports for public hosts, and public TCP and UDP ports. Pure.
+
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use bko_apps_core::ports::may_be_http;
+use bko_base::network::ranges;
+use serde_json::json;
+
+use super::super::ports::{OTHER_PROTOCOLS, USUAL, is_named_for};
+use super::super::service::Service;
+use super::databases;
+use super::member::Member;
+use super::public::Host;
+use super::variables::Variables;
+use crate::import::{Node, Plan, amounts};
+
+/// Each port of a range needs its own grant.
+const LONGEST_RANGE: usize = 16;
+/// The edge proxy replaces these where a service also has plain HTTP.
+const TLS: [u16; 3] = [443, 8443, 9443];
+/// The ports of databases, whatever the image is called.
+const DATABASES: [u16; 12] = [1433, 1521, 3306, 5432, 6379, 6432, 7687, 9042, 9300, 11211, 26257, 27017];
+const PRIVATE_DATABASE: &str = "the port of a database is not published; the app's processes reach it by its name";
+
+#[derive(Clone)]
+pub(super) struct Port<'a> {
+    pub(super) from: Node<'a>,
+    pub(super) target: u16,
+    /// None if Docker chooses it.
+    pub(super) published: Option<u16>,
+    is_udp: bool,
+    /// Whether it is bound to an address that anybody reaches.
+    is_public: bool,
+}
+
+fn range(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    Some(amounts::port(first)?..=amounts::port(last)?).filter(|range| (1..=LONGEST_RANGE).contains(&range.len()))
+}
+
+/// `[[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]`, or the long syntax. None if it cannot be read.
+fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) -> Option<Vec<Port<'a>>> {
+    let line = if from.peek().is_object() {
+        let [address, published, target, protocol] =
+            ["host_ip", "published", "target", "protocol"].map(|key| from.get(key).text().unwrap_or_default());
+        let host = if address.is_empty() { published } else { format!("{address}:{published}") };
+        format!("{}{target}/{protocol}", if host.is_empty() { host } else { host + ":" })
+    } else {
+        from.text()?
+    };
+    let line = variables.plain(&line)?.to_lowercase();
+    let (mapping, protocol) = line.split_once('/').unwrap_or((&line, ""));
+    let mut parts = mapping.rsplitn(3, ':');
+    let targets = range(parts.next()?).filter(|_| ["", "tcp", "udp"].contains(&protocol))?;
+    let first = match parts.next() {
+        None => None,
+        Some("") => Some(*targets.start()),
+        Some(published) => Some(amounts::port(published.split('-').next()?)?),
+    };
+    // An empty address comes from a variable that nothing sets, which may have been meant to restrict the port.
+    let is_open = |address: IpAddr| address.is_unspecified() || ranges::is_public(address);
+    let is_public = parts.next().is_none_or(|address| address.trim_matches(['[', ']']).parse().is_ok_and(is_open));
+    let start = *targets.start();
+    let ports = targets.map(|target| Port {
+        from: from.clone(),
+        target,
+        published: first.and_then(|first| first.checked_add(target - start)),
+        is_udp: protocol == "udp",
+        is_public: is_public && !service.is_isolated,
+    });
+    Some(ports.collect())
+}
+
+fn all<'a>(service: &Service<'a>, key: &str, variables: &mut Variables) -> Vec<Port<'a>> {
+    service.keys.get(key).items().iter().filter_map(|from| parse(from, service, variables)).flatten().collect()
+}
+
+impl Port<'_> {
+    fn may_be_http(&self, service: &Service<'_>) -> bool {
+        // An image without root listens on a high port, as in `25:2500`, so the host's port tells the protocol.
+        let is_other = self.published.is_some_and(|port| port < 1024 && port != 443 && !may_be_http(port));
+        let is_named = is_named_for(service, Some(self.target), &OTHER_PROTOCOLS);
+        !self.is_udp && !is_other && !is_named && may_be_http(self.target)
+    }
+}
+
+/// The published ports that become public hosts.
+pub(super) fn for_http<'a>(service: &Service<'a>, variables: &mut Variables) -> Vec<Port<'a>> {
+    let all = all(service, "ports", variables);
+    // Games and name servers use one number for both transports.
+    let has_udp = |port: &Port<'_>| all.iter().any(|other| other.is_udp && other.target == port.target);
+    let is_wanted =
+        |port: &&Port<'a>| port.is_public && port.may_be_http(service) && !has_udp(port) && !TLS.contains(&port.target);
+    all.iter().filter(|_| !databases::is_database(service)).filter(is_wanted).cloned().collect()
+}
+
+/// The listed port that most likely serves HTTP, whoever reaches it.
+pub(super) fn listed_for_http(service: &Service<'_>, variables: &mut Variables) -> Option<u16> {
+    let exposed = all(service, "expose", variables);
+    // Behind a route, a service mostly publishes its other ports.
+    let published = all(service, "ports", variables).into_iter().filter(|port| USUAL.contains(&port.target));
+    let candidates = exposed.into_iter().chain(published).filter(|port| port.may_be_http(service));
+    candidates.map(|port| port.target).min_by_key(|port| !USUAL.contains(port))
+}
+
+pub(super) fn name_those_of_addon(service: &Service<'_>, variables: &mut Variables, plan: &mut Plan) {
+    for port in all(service, "ports", variables) {
+        if port.is_public && port.published.is_some() {
+            plan.lose(&port.from, PRIVATE_DATABASE);
+        } else {
+            port.from.needless("`bko-install app tunnel` connects a client on your machine to an add-on");
+        }
+    }
+}
+
+/// Writes the published ports that no public host serves, or says why one stays private.
+pub(super) fn write(
+    member: &Member<'_, '_>,
+    hosts: &[Host<'_, '_>],
+    is_template: bool,
+    variables: &mut Variables,
+    plan: &mut Plan,
+) {
+    let service = member.service;
+    let has_host = hosts.iter().any(|host| host.service.name == service.name);
+    for from in service.keys.get("ports").items() {
+        from.take();
+        let Some(ports) = parse(&from, service, variables) else {
+            let advice = format!("expected a TCP or UDP port, or a range of up to {LONGEST_RANGE}; see `publicPorts`");
+            plan.lose(&from, &advice);
+            continue;
+        };
+        for Port { target, published, is_udp, is_public, .. } in ports {
+            let is_served = !is_udp && hosts.iter().any(|host| host.leads_to(service, Some(target)));
+            if is_served || (is_public && has_host && TLS.contains(&target)) {
+                from.needless("the edge proxy serves its public host on ports 80 and 443");
+            } else if !is_public || (is_template && published.is_none()) {
+                from.remark("this port has no public address and number, so only the app's processes reach it");
+            } else if databases::is_database(service) || DATABASES.contains(&target) {
+                plan.lose(&from, PRIVATE_DATABASE);
+            } else {
+                let mut port = json!({"port": published.unwrap_or(target)});
+                if published.is_some_and(|published| published != target) {
+                    port["target"] = target.into();
+                }
+                if is_udp {
+                    port["transport"] = "udp".into();
+                }
+                plan.append(&from, &["processes", &member.process, "publicPorts"], port);
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Which services get a public host. A service gets one only if the file shows that anybody could reach it. Pure.
+
+use bko_apps_core::validate::WEB;
+
+use super::super::ports::{USUAL, checked};
+use super::super::routes;
+use super::super::service::Service;
+use super::member::Member;
+use super::variables::{APP_ADDRESS, Variables};
+use super::{File, ports};
+use crate::import::{Node, Plan};
+
+const BY_PATH: &str = "this route is only for some paths, and a host leads to one port for all of them; put a proxy in \
+                       front, or publish the whole port under `sites`";
+
+/// A template's wish for a public host.
+pub(super) struct Route<'s, 'a> {
+    pub(super) service: &'s Service<'a>,
+    pub(super) from: Node<'a>,
+    /// What the template calls the host.
+    pub(super) name: String,
+    pub(super) port: Option<u16>,
+    /// Whether it is only for the requests below a path.
+    pub(super) has_path: bool,
+}
+
+pub(super) struct Host<'s, 'a> {
+    pub(super) service: &'s Service<'a>,
+    from: Node<'a>,
+    pub(super) port: Option<u16>,
+    /// What a template calls it.
+    pub(super) names: Vec<String>,
+    /// None for the app's own host.
+    site: Option<String>,
+}
+
+impl<'s, 'a> Host<'s, 'a> {
+    fn new(service: &'s Service<'a>, from: &Node<'a>, port: Option<u16>) -> Self {
+        Self { service, from: from.clone(), port, names: Vec::new(), site: None }
+    }
+
+    pub(super) fn leads_to(&self, service: &Service<'_>, port: Option<u16>) -> bool {
+        self.service.name == service.name && self.port == port
+    }
+
+    /// The start of the variables that hold its URL and its name.
+    pub(super) fn address(&self) -> String {
+        match &self.site {
+            Some(site) => format!("SHPYRD_SITE_{}", site.to_ascii_uppercase().replace('-', "_")),
+            None => APP_ADDRESS.to_owned(),
+        }
+    }
+}
+
+/// All public hosts, the main one first.
+pub(super) fn hosts<'s, 'a>(
+    file: &File<'s, 'a>,
+    services: &[&'s Service<'a>],
+    declared: Vec<Route<'s, 'a>>,
+    is_template: bool,
+    variables: &mut Variables,
+    plan: &mut Plan,
+) -> Vec<Host<'s, 'a>> {
+    let mut hosts = of_routes(file, declared, variables, plan);
+    if is_template && !hosts.is_empty() {
+        return hosts;
+    }
+    let mut found = Vec::new();
+    for service in services.iter().copied() {
+        let is_declared = hosts.iter().any(|host| host.service.name == service.name);
+        match routes::of_proxy(service, file.dotenv).filter(|_| !is_declared) {
+            Some(route) if route.is_guarded => plan.lose(
+                &service.node,
+                "its proxy may admit only some visitors or paths, so that route is not published; add it under \
+                 `sites`, with an `access`",
+            ),
+            Some(route) => {
+                let port = route.port.or_else(|| likely_port(file, service, variables));
+                found.push((true, Host::new(service, &service.node, port)));
+            }
+            None => {}
+        }
+        // A template has routes for its web pages, so a port that it publishes is seldom one.
+        let is_page =
+            |port: &ports::Port<'_>| !is_template || (port.published.is_some() && USUAL.contains(&port.target));
+        for port in ports::for_http(service, variables).into_iter().filter(is_page) {
+            found.push((port.published == Some(80), Host::new(service, &port.from, Some(port.target))));
+        }
+    }
+    found.sort_by_key(|(is_front, host)| {
+        let is_usual = host.port.is_some_and(|port| USUAL.contains(&port));
+        (!is_front, host.service.is_tool() && !host.service.is_proxy(), !is_usual)
+    });
+    for (_, host) in found {
+        if !hosts.iter().any(|known| known.leads_to(host.service, host.port)) {
+            hosts.push(host);
+        }
+    }
+    hosts
+}
+
+fn of_routes<'s, 'a>(
+    file: &File<'s, 'a>,
+    mut routes: Vec<Route<'s, 'a>>,
+    variables: &mut Variables,
+    plan: &mut Plan,
+) -> Vec<Host<'s, 'a>> {
+    let mut hosts = Vec::<Host<'s, 'a>>::new();
+    routes.sort_by_key(|route| route.has_path);
+    for route in routes {
+        let port = route.port.or_else(|| likely_port(file, route.service, variables));
+        let names = route.port.map(|port| format!("{}_{port}", route.name)).into_iter().chain([route.name]);
+        match hosts.iter().position(|host| host.leads_to(route.service, port)) {
+            Some(index) => hosts[index].names.extend(names),
+            None if route.has_path => plan.lose(&route.from, BY_PATH),
+            None => hosts.push(Host { names: names.collect(), ..Host::new(route.service, &route.from, port) }),
+        }
+    }
+    hosts
+}
+
+/// The port for a route that names none: that of the health check, or a listed one that may speak HTTP.
+fn likely_port(file: &File<'_, '_>, service: &Service<'_>, variables: &mut Variables) -> Option<u16> {
+    checked(service, file.dotenv).or_else(|| ports::listed_for_http(service, variables))
+}
+
+/// The first host of `web` is the app's own, and each other becomes a site.
+pub(super) fn name_sites(
+    hosts: &mut [Host<'_, '_>],
+    web: Option<&Service<'_>>,
+    variables: &mut Variables,
+    plan: &mut Plan,
+) {
+    let own = hosts.iter().position(|host| web.is_some_and(|web| web.name == host.service.name));
+    for (index, host) in hosts.iter_mut().enumerate() {
+        if Some(index) != own {
+            host.site = Some(plan.short_name("site", &index.to_string(), &host.service.name));
+        }
+        let address = host.address();
+        variables.add_address("", &address);
+        host.names.iter().for_each(|name| variables.add_address(name, &address));
+    }
+}
+
+pub(super) fn write(members: &[Member<'_, '_>], hosts: &[Host<'_, '_>], plan: &mut Plan) {
+    for Member { service, process, .. } in members {
+        let own = Vec::from_iter(hosts.iter().filter(|host| host.service.name == service.name));
+        if process == WEB && own.is_empty() {
+            plan.keep_private(&service.node, "this service runs as web, and has no public HTTP port");
+        }
+        for host in own {
+            match (&host.site, host.port) {
+                (None, Some(port)) => plan.put(&host.from, &["processes", process, "port"], port),
+                (None, None) => {
+                    host.from.remark("this names no port, so requests go to the one that the image exposes")
+                }
+                (Some(site), port) => {
+                    plan.put(&host.from, &["processes", process, "sites", site, "port"], port.unwrap_or(80));
+                    if port.is_none() {
+                        host.from.remark(&format!("this names no port, so check that 80 is right for the site {site}"));
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Reads a service of a stack into a member. Pure.
+
+use bko_apps_core::validate;
+use indexmap::IndexMap;
+
+use super::super::routes::coolify_address;
+use super::super::service::Service;
+use super::member::Member;
+use super::mounts::{self, Provided};
+use super::variables::Variables;
+use super::{File, commands, coolify, template};
+use crate::import::Node;
+use crate::import::secret::is_secret;
+
+impl<'s, 'a> Member<'s, 'a> {
+    pub(super) fn read(
+        service: &'s Service<'a>,
+        process: String,
+        file: &File<'s, 'a>,
+        provided: &Provided,
+        variables: &mut Variables,
+    ) -> Self {
+        let keys = &service.keys;
+        let mut member = Self {
+            service,
+            process,
+            env: IndexMap::new(),
+            entrypoint: commands::read(&keys.get("entrypoint"), variables),
+            command: commands::read(&keys.get("command"), variables),
+            check: commands::read_check(&keys.get("healthcheck").get("test"), variables),
+            mounts: mounts::read(service, file, provided, variables),
+        };
+        for from in keys.get("env_file").items() {
+            member.read_env_file(&from, file, variables);
+        }
+        member.read_environment(variables);
+        if variables.is_coolify {
+            member.add_mentioned(variables);
+        }
+        member
+    }
+
+    fn read_env_file(&mut self, from: &Node<'a>, file: &File<'s, 'a>, variables: &mut Variables) {
+        let written = from.text().or_else(|| from.get("path").text()).and_then(|path| variables.plain(&path));
+        let is_dotenv = written.as_deref().is_some_and(|path| mounts::normalized(path) == "./.env");
+        if is_dotenv && let Some(names) = variables.template_env.clone() {
+            for name in names {
+                let value = variables.expand(&template::variable(&name));
+                self.env.insert(name, (from.clone(), value));
+            }
+            return from.take();
+        }
+        let path = written.and_then(|path| file.folder.path(&path));
+        let Some((text, path)) = path.and_then(|path| Some((file.folder.text(&path)?, path))) else {
+            if from.get("required").flag() == Some(false) {
+                return from.needless("the file is optional, and is not in this folder");
+            }
+            return from.leave("the file is not in this folder; add its variables to the process's `env`");
+        };
+        if from.get("format").exists() {
+            return from.leave("only the default format is supported; add its variables to the process's `env`");
+        }
+        let (entries, warnings) = match file.dotenv.file(&path, &text) {
+            Ok(parsed) => parsed,
+            Err(fault) => return from.leave(&fault),
+        };
+        from.take();
+        warnings.iter().for_each(|warning| from.remark(warning));
+        for (name, value) in entries {
+            let is_private = value.has_secret || is_secret(&name, &value.plain().unwrap_or_default());
+            let value = variables.of_env_file(&self.process, &name, &value.template, is_private);
+            self.env.insert(name, (from.clone(), value));
+        }
+    }
+
+    fn read_environment(&mut self, variables: &mut Variables) {
+        for (name, from, written) in self.service.keys.get("environment").pairs() {
+            from.take();
+            let is_magic = coolify_address(&name).is_some() || coolify::generated(&name).is_some();
+            let value = match written {
+                // What follows the name of a route is its path.
+                Some(path) if variables.is_coolify && is_magic && (path.is_empty() || path.starts_with('/')) => {
+                    variables.value(&name).map(|value| value + &template::literal(path.trim_end_matches('/')))
+                }
+                Some(written) => Some(variables.expand(&written)),
+                None => variables.value_or_default(&name),
+            };
+            match value {
+                Some(value) => drop(self.env.insert(name, (from, value))),
+                None if self.env.contains_key(&name) || validate::variable(&name).is_err() => {}
+                None => from.needless("this has no value, so it stays unset, as in Compose"),
+            }
+        }
+    }
+
+    /// Coolify gives every container all variables of the stack, and some scripts rely on that.
+    fn add_mentioned(&mut self, variables: &mut Variables) {
+        let names = Vec::from_iter(self.texts().flat_map(|text| {
+            let scripts = text.split("$$").skip(1);
+            scripts.filter_map(|rest| coolify::mentioned(&format!("${rest}")).next().map(str::to_owned))
+        }));
+        for name in names {
+            if !self.env.contains_key(&name)
+                && let Some(value) = variables.value_or_default(&name)
+            {
+                self.env.insert(name, (self.service.node.clone(), value));
+            }
+        }
+    }
+}

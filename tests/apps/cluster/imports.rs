@@ -1,5 +1,7 @@
 //! From the files of other platforms to a release, by `app init` and `app deploy`.
 
+mod templates;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -25,6 +27,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(each_import_writes_its_expected_file),
         test!(each_import_deploys).also_in(Part::Variants).serial().limit(Duration::from_secs(300)),
         test!(a_deploy_makes_an_app_only_if_an_imported_file_asks),
+        test!(templates::each_template_of_a_folder_is_accepted).variant().serial().limit(templates::time_limit()),
     ]
 }
 
@@ -60,6 +63,14 @@ impl<'a> Checkout<'a> {
         Ok(())
     }
 
+    /// The verb that imports it. An example may name the value of `--service` in a file of that name.
+    fn init(&self) -> String {
+        match self.text("service").trim() {
+            "" => "init".to_owned(),
+            service => format!("init --service {service}"),
+        }
+    }
+
     fn text(&self, name: &str) -> String {
         std::fs::read_to_string(self.folder.join(name)).unwrap_or_default()
     }
@@ -86,11 +97,12 @@ async fn for_each_example(step: usize, check: impl AsyncFn(&str) -> Result<()>) 
     Ok(())
 }
 
-/// To renew an example: `bko-install app init >expected.txt && mv shpyrd.yaml expected.yaml` in its folder.
+/// To renew an example: `bko-install app init >expected.txt && mv shpyrd.yaml expected.yaml` in its folder, with
+/// `--service` if it has that file.
 async fn each_import_writes_its_expected_file(cluster: Arc<Cluster>) -> Result<()> {
     for_each_example(1, async |example| {
         let checkout = Checkout::of(&cluster, example).await?;
-        let (said, written) = (checkout.app("init").await?, checkout.text("shpyrd.yaml"));
+        let (said, written) = (checkout.app(&checkout.init()).await?, checkout.text("shpyrd.yaml"));
         ensure!(written == checkout.text("expected.yaml"), "it writes:\n{written}");
         ensure!(said.trim() == checkout.text("expected.txt").trim(), "it says:\n{said}");
         Ok(())
@@ -111,7 +123,7 @@ async fn each_import_deploys(cluster: Arc<Cluster>) -> Result<()> {
 
 async fn deploy(cluster: &Cluster, example: &str) -> Result<()> {
     let checkout = Checkout::of(cluster, example).await?;
-    let told: Value = serde_json::from_str(&checkout.app(&format!("init {example} --json")).await?)?;
+    let told: Value = serde_json::from_str(&checkout.app(&format!("{} {example} --json", checkout.init())).await?)?;
     let project = Project::named(cluster, example).await?;
     let required = Vec::from_iter(told["required"].as_array().into_iter().flatten().filter_map(Value::as_str));
     if !required.is_empty() {

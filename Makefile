@@ -32,7 +32,7 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps integrations nodes fuzz flux helm3 kubernetes upgrade k3s unattended kernel
+PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps stacks integrations nodes fuzz flux helm3 kubernetes upgrade k3s unattended kernel
 
 .PHONY: help tools build release macos check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench fuzz lint audit sbom format clean
 
@@ -164,6 +164,10 @@ part-ordinary-apps: compiled
 part-ordinary-apps part-soak-apps: base-images
 base-images:
 	@$(call TIMED,base images) tests/tools/install.sh bases
+
+part-stacks: compiled
+	@$(call TIMED,images of stacks) tests/tools/stacks.sh
+	@$(RUN_PART)
 
 part-integrations: compiled
 	@$(call TIMED,integrations) tests/tools/install.sh integrations

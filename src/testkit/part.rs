@@ -17,6 +17,8 @@ pub enum Part {
     Flux,
     /// With base images of Node, Python and nginx.
     OrdinaryApps,
+    /// With images of WordPress, RabbitMQ, Flower and Mosquitto.
+    Stacks,
     /// On the node that is made of the parts of k3s.
     K3s,
     /// On several nodes.
@@ -42,6 +44,7 @@ impl Part {
             "helm3" => Some(Self::Helm3),
             "flux" => Some(Self::Flux),
             "ordinary-apps" => Some(Self::OrdinaryApps),
+            "stacks" => Some(Self::Stacks),
             "k3s" => Some(Self::K3s),
             "nodes" => Some(Self::Nodes),
             "integrations" => Some(Self::Integrations),

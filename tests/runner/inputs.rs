@@ -74,6 +74,7 @@ pub(crate) fn of(target: &str) -> Vec<&'static str> {
             "tests/tools/django", "tests/tools/socketio", "tests/apps/cluster/calm/screen.rs", RELEASED,
             "tests/apps/cluster/restic/ledger.rs", "tests/apps/cluster/restic/ledger.py",
             "docs/operate/troubleshooting.md", "docs/apps/addons.md", "docs/apps/server.md",
+            "examples/stacks", "tests/tools/stacks",
         ]],
         "apps_builder" => &[&["tests/apps/builder", FARM, "tests/it/build/daemon.rs"]],
         "apps_registry" => &[&["tests/apps/registry", RELEASED]],

@@ -59,6 +59,7 @@ mod schedules;
 mod server;
 mod server_life;
 mod sites;
+mod stacks;
 mod streams;
 mod takeover;
 mod terminal;
@@ -208,6 +209,7 @@ fn main() -> ExitCode {
         test!(outages::a_location_that_fails_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(kills::a_killed_run_loses_nothing_older).limit(limit).guard().serial().only_in(Part::Soak),
         test!(ordinary::apps_run_unchanged_or_say_why_not).limit(Duration::from_secs(2400)).only_in(Part::OrdinaryApps),
+        test!(stacks::compose_files_run_and_come_back).limit(Duration::from_secs(3000)).guard().only_in(Part::Stacks),
         integration(test!(integrations::alertmanager::an_alert_arrives_with_its_link)),
         integration(test!(integrations::architectures::an_app_is_built_for_every_node)),
         integration(test!(integrations::cert_manager::certificates_are_issued_and_renewed)),
@@ -266,7 +268,11 @@ async fn the_rest(world: &World, enforcer: Process) -> Result<()> {
     let (addons, observed) = tokio::join!(addons::story(world, Length::Short), Box::pin(observed));
     let archive = world.stage("an archive in a file", restore::an_archive_holds_the_projects(world)).await;
     world.stage("network policies", policies::keep_projects_apart(world, enforcer)).await?;
-    world.stage("run, shell and open", terminal::story(world)).await?;
+    let (terminal, stack) = tokio::join!(
+        world.stage("run, shell and open", terminal::story(world)),
+        Box::pin(stacks::short::services_start_in_order_and_restart_alone(world)),
+    );
+    terminal?;
     let (hello, check) = tokio::join!(
         world.stage("destroy and create", hello::data_outlives_the_app(world)),
         world.stage("cluster check", registry::the_node_pulls(world)),
@@ -280,5 +286,5 @@ async fn the_rest(world: &World, enforcer: Process) -> Result<()> {
     if Part::Soak.runs() {
         world.stage("an external registry", registry::an_external_one_takes_over(world)).await?;
     }
-    all([history, addons, observed, archive, rehearsal, world.the_whole_guide_ran()])
+    all([history, addons, observed, archive, stack, rehearsal, world.the_whole_guide_ran()])
 }

@@ -173,10 +173,10 @@ fn on_kubernetes(more: [Vec<Tier>; 2]) -> Vec<Stage> {
 
 /// The parts of `make test-full`.
 #[rustfmt::skip]
-pub(crate) const PARTS: [&str; 20] = [
+pub(crate) const PARTS: [&str; 21] = [
     "variants", "release", "simulation", "soak-node", "soak-host", "soak-cluster", "soak-delivery", "soak-apps",
-    "soak-backups", "ordinary-apps", "integrations", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
-    "k3s", "unattended", "kernel",
+    "soak-backups", "ordinary-apps", "stacks", "integrations", "nodes", "fuzz", "flux", "helm3", "kubernetes",
+    "upgrade", "k3s", "unattended", "kernel",
 ];
 
 /// The stages of one of the [`PARTS`].
@@ -236,7 +236,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "soak-cluster" => halves("cluster", "cluster-serial").into(),
         "soak-delivery" => vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])],
         "soak-backups" => backups_soak(),
-        "ordinary-apps" => vec![lane(["apps_node"])],
+        "ordinary-apps" | "stacks" => vec![lane(["apps_node"])],
         "integrations" => integrations(),
         "k3s" => vec![one_server()],
         "unattended" => vec![unattended()],

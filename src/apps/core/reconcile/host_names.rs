@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::context::Pass;
 use super::{bindings, prestart, upstreams};
 use crate::api::{Binding, Release, label};
+use crate::restore_point::original_name;
 use crate::validate::order;
 
 /// Adds the names of a stack to the objects of its processes.
@@ -24,8 +25,12 @@ pub(super) fn add(pass: &Pass<'_>, objects: &mut Vec<Value>) {
     let releases = [prestart::release(pass), pass.release(pass.status.target_release)];
     for binding in releases.into_iter().flatten().filter(|release| is_stack(release)).flat_map(|one| &one.spec.bindings)
     {
-        if let Some(selector) = server_selector(pass, binding).filter(|_| find(objects, &binding.name).is_none()) {
-            objects.push(headless(pass, &binding.name, selector));
+        let Some(selector) = server_selector(pass, binding) else { continue };
+        // A copy that a rollback has bound also answers to the name of the add-on that it replaces.
+        for name in [binding.name.as_str(), original_name(&binding.name)] {
+            if find(objects, name).is_none() && (name == binding.name || is_free(pass, name)) {
+                objects.push(headless(pass, name, selector.clone()));
+            }
         }
     }
     for (name, (release, process)) in prestart::processes(pass) {
@@ -41,6 +46,13 @@ pub(super) fn add(pass: &Pass<'_>, objects: &mut Vec<Value>) {
             }
         }
     }
+}
+
+/// Whether no process and no bound add-on has this name.
+fn is_free(pass: &Pass<'_>, name: &str) -> bool {
+    prestart::processes(pass).into_iter().all(|(own, (release, process))| {
+        !order::host_names(own, process).contains(name) && release.spec.bindings.iter().all(|one| one.name != name)
+    })
 }
 
 fn find(objects: &[Value], name: &str) -> Option<usize> {

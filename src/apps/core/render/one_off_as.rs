@@ -1,36 +1,14 @@
 //! The pod of `app run --process`: a one-off command with the image, variables, user and files of a process type.
 
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::Pod;
 
 use super::process;
-use crate::api::{Process, Release, label};
-use crate::command;
-
-/// The process type and the container of every one-off command.
-const RUN: &str = "run";
+use crate::api::Release;
 
 /// Like [`one_off`](super::one_off), in the surroundings of one process type. An own image's entrypoint is skipped,
 /// because it usually starts that image's server. None if the release has no such process type.
 pub fn one_off_as(release: &Release, name: &str, words: Vec<String>) -> Option<Pod> {
-    let like = release.spec.processes.get(name)?;
-    let mut command = command::literal(&words);
-    if matches!(command.as_slice(), [line] if line.contains(char::is_whitespace)) {
-        command.splice(..0, [command::SHELL.into(), "-c".into()]);
-    }
-    let mut pod = process::one_off(release, words);
-    let usual = pod.spec.take().unwrap_or_default();
-    if like.image.is_none() {
-        command = usual.containers.first().and_then(|container| container.command.clone()).unwrap_or(command);
-    }
-    let own = Process { command, args: Vec::new(), volumes: Vec::new(), ..like.clone() };
-    let (template, mut spec) = process::pod(release, name, &own);
-    spec.containers.iter_mut().for_each(|container| container.name = RUN.into());
-    // With the label of its process type, the pod would get that type's connections.
-    pod.metadata.labels = template.labels;
-    pod.metadata.labels.get_or_insert_default().insert(label::PROCESS.into(), RUN.into());
-    let PodSpec { restart_policy, active_deadline_seconds, .. } = usual;
-    pod.spec = Some(PodSpec { restart_policy, active_deadline_seconds, ..spec });
-    Some(pod)
+    Some(process::one_off_like(release, name, release.spec.processes.get(name)?, words))
 }
 
 #[cfg(test)]
@@ -38,6 +16,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::api::label;
 
     #[test]
     fn a_command_gets_the_image_of_its_process_and_neither_its_volumes_nor_its_connections() {

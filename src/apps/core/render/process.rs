@@ -248,7 +248,7 @@ pub fn one_off(release: &Release, command: Vec<String>) -> Pod {
     }
 }
 
-fn one_off_like(release: &Release, name: &str, process: &Process, command: Vec<String>) -> Pod {
+pub(super) fn one_off_like(release: &Release, name: &str, process: &Process, command: Vec<String>) -> Pod {
     let mut command = command::literal(&command);
     if matches!(command.as_slice(), [line] if line.contains(char::is_whitespace)) {
         command.splice(..0, [command::SHELL.into(), "-c".into()]);

@@ -23,6 +23,6 @@ pub use cache::Cache;
 pub use client::{Error, Forge};
 pub use dialect::{Description, Kind, PullRequest};
 pub use guard::Guard;
-pub use repository::{Check, Comparison, Repository, Request, State, Status};
+pub use repository::{Check, Comparison, Download, Repository, Request, State, Status};
 pub use signature::is_signed;
 pub use trouble::Trouble;

@@ -26,6 +26,7 @@ use serde_json::Value;
 use tokio::net::lookup_host;
 use url::Url;
 
+pub use self::archive::Download;
 pub use self::commits::Comparison;
 use self::refusal::Need;
 pub use self::requests::Request;

@@ -229,6 +229,20 @@ values:
     format: cidr
     default: []
     description: Private or in-cluster address ranges of the Git hosts and registries that every project may deploy from
+  apps.templates.repository:
+    type: string
+    format: url
+    default: ""
+    description: URL of a public Git repository with templates of Coolify or Dokploy, which becomes the catalogue; empty means no catalogue
+  apps.templates.revision:
+    type: string
+    default: ""
+    description: Branch, tag or commit of that repository; empty means its default branch
+  apps.templates.forge:
+    type: enum
+    choices: [auto, github, gitlab, gitea, forgejo]
+    default: auto
+    description: Kind of the server that has that repository; auto knows only github.com, gitlab.com, gitea.com and codeberg.org
   apps.generateKey:
     type: bool
     default: true

@@ -40,6 +40,7 @@ mod schedules;
 mod session;
 mod shell;
 mod store;
+mod templates;
 mod terminal;
 mod topics;
 mod tunnel;

@@ -9,6 +9,7 @@ pub use cli::APPS;
 
 pub mod api;
 mod backup;
+mod catalogue;
 mod cli;
 mod colour;
 mod import;

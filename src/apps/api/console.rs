@@ -24,6 +24,7 @@ use kube::{Client, ResourceExt as _};
 use tokio::sync::watch;
 
 use self::lineage::Lineage;
+use crate::catalogue::CatalogueCache;
 use crate::ops::health::ControllerState;
 use crate::ops::kept::{self, KeptProject};
 use crate::ops::logs::Listing;
@@ -40,6 +41,7 @@ pub(super) struct Console {
     pub(super) client: Client,
     /// How many projects a person may create who is no platform-admin. None for any number.
     pub(super) max_projects: Option<NonZeroUsize>,
+    pub(super) catalogue: CatalogueCache,
     process: Process,
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
@@ -129,8 +131,8 @@ fn parent(namespaces: &Cache<Namespace>, name: &str) -> Option<String> {
 
 impl Console {
     fn new(client: Client, process: Process) -> Self {
-        let (listings, snapshots, installation) = Default::default();
-        Self { client, max_projects: None, process, listings, snapshots, installation }
+        let (listings, snapshots, installation, catalogue) = Default::default();
+        Self { client, max_projects: None, catalogue, process, listings, snapshots, installation }
     }
 
     /// The way to the endpoints for somebody who has a kubeconfig.

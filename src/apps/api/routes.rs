@@ -39,6 +39,7 @@ mod settings;
 mod sockets;
 mod streams;
 mod updates;
+mod templates;
 mod views;
 mod webhook;
 
@@ -57,6 +58,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         projects::endpoints,
         kept::endpoints,
         changes::endpoints,
+        templates::endpoints,
         git::endpoints,
         streams::endpoints,
         resources::endpoints,
@@ -143,6 +145,7 @@ mod tests {
                 Need::Nothing => assert_eq!(id, "receiveWebhook"),
                 _ if ["getControllerState", "listFailedResources"].contains(&id) => assert_eq!(need, Need::SignIn),
                 _ if path.starts_with("/api/kept-projects") => assert_eq!(need, Need::SignIn, "{id}"),
+                _ if path.starts_with("/api/templates") => assert_eq!(need, Need::SignIn, "{id}"),
                 _ => assert!(
                     need == Need::SignIn && ["listProjects", "listSizes", "listOpenableApps", "listData"].contains(&id),
                     "{id}"

@@ -30,15 +30,24 @@ pub(super) struct InitArgs {
     /// Do not import another platform's files
     #[arg(long, conflicts_with_all = ["from", "service"])]
     blank: bool,
+    /// Convert this template of the catalogue, instead of the folder's files. `app templates` lists them
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["from", "service", "blank"])]
+    template: Option<String>,
 }
 
-pub(super) fn run(cli: &Cli, args: InitArgs) -> Outcome {
+pub(super) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
     if let Some(found) = file::NAMES.iter().find(|name| file::is_ours(Path::new(name))) {
         return Err(refused(format!("{found} already exists")).hint("edit it, or delete it first"));
     }
     let here = std::env::current_dir()?;
     let folder = here.file_name().unwrap_or_default().to_string_lossy().to_lowercase().replace(['_', '.', ' '], "-");
     let name = args.name.or(cli.app.clone());
+    if let Some(template) = &args.template {
+        let name = name.unwrap_or(folder);
+        let converted = super::templates::convert(cli, template, &name).await?;
+        write(&name, &converted.text)?;
+        return super::templates::show_written(cli, template, &name, &converted.summary);
+    }
     let from = Vec::from_iter(args.from.iter().map(|file| {
         let path = Path::new(file);
         path.strip_prefix(&here).or(path.strip_prefix(".")).unwrap_or(path).display().to_string()

@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 
 /// Each topic becomes a heading that ends with "commands:", by which tests/released finds the verbs below it.
 const TOPICS: [(&str, &[&str]); 8] = [
-    ("Basic", &["init", "create", "deploy", "list", "info", "open", "destroy"]),
+    ("Basic", &["init", "templates", "create", "deploy", "list", "info", "open", "destroy"]),
     (
         "Release",
         &["releases", "builds", "rollback", "redeploy", "update", "promote", "cancel", "rehearse", "rehearsals"],

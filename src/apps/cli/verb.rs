@@ -8,7 +8,7 @@ use super::session::Cli;
 use super::{
     access, addons, config, connect, credentials, deploy, domains, drains, entrances, exposure, follow, init, inspect,
     kept, lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases,
-    restore_point, safety, schedules, shell, store, tunnel, update, volumes,
+    restore_point, safety, schedules, shell, store, templates, tunnel, update, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -18,8 +18,12 @@ pub(super) enum Verb {
     #[command(examples = [
         "app init shop  # Import the files in this folder, and list what cannot be converted",
         "app init --from compose.yaml --service api  # Choose the file, and the service that is the app",
+        "app init blog --template ghost  # Start from a template of the catalogue",
     ])]
     Init(init::InitArgs),
+    /// List the templates of the installation's catalogue
+    #[command(examples = ["app templates wiki  # List the templates that mention wiki"])]
+    Templates(templates::TemplatesArgs),
     /// Create an app and its namespace
     #[command(examples = ["app create shop  # Create the app shop"])]
     Create {
@@ -294,7 +298,8 @@ impl Verb {
     /// The exit code. Only `run`, `shell`, `backups` and the clients of add-ons have one of their own.
     pub(super) async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
-            Self::Init(args) => init::run(cli, args),
+            Self::Init(args) => init::run(cli, args).await,
+            Self::Templates(args) => templates::list(cli, args).await,
             Self::Schedules(args) => schedules::run(cli, args).await,
             Self::Create { name, no_wait, inherit } => lifecycle::create(cli, name, no_wait, inherit).await,
             Self::List { kept: false } => inspect::list(cli).await,

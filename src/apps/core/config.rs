@@ -126,6 +126,21 @@ pub struct Config {
     /// The server of buckets, if they are switched on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub garage: Option<Garage>,
+    /// The repository of templates, if an administrator has named one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub catalogue: Option<CatalogueSource>,
+}
+
+/// Where the templates come from.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct CatalogueSource {
+    /// The URL of a public Git repository.
+    pub repository: String,
+    /// A branch, a tag or a commit; empty for the default branch.
+    pub revision: String,
+    /// `github`, `gitlab`, `gitea` or `forgejo`; anything else means that the URL tells.
+    pub forge: String,
 }
 
 /// How Garage is reached.
@@ -285,6 +300,7 @@ impl Default for Config {
             addons: Addons::default(),
             backup: Place::default(),
             garage: None,
+            catalogue: None,
             drains: false,
             log_store: false,
             drill: false,

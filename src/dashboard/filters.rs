@@ -1,10 +1,11 @@
 //! How values are printed, and the filters that templates have beside minijinja's own. Pure.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bko_base::{elapsed, quantity};
 use jiff::Timestamp;
-use minijinja::value::ValueKind;
+use minijinja::value::{Serde, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, Output, State, Value, escape_formatter};
 
 use crate::{listing, text};
@@ -27,6 +28,7 @@ pub(crate) fn add_to(templates: &mut Environment<'_>) {
     templates.add_filter("utc", utc);
     templates.add_filter("ago", ago);
     templates.add_filter("whole", whole);
+    templates.add_filter("prefixed", prefixed);
     templates.add_filter("listing", listing::listing);
 }
 
@@ -70,6 +72,17 @@ fn duration(millis: u64) -> String {
 /// A quantity of Kubernetes, such as `500m` or `2Gi`, as a number.
 fn amount(value: &Value) -> Option<f64> {
     Some(quantity::Quantity::parse(value.as_str()?)?.millis() as f64 / 1000.0)
+}
+
+/// The filled fields of a form whose names begin with `prefix`, by the rest of their names.
+fn prefixed(form: &Value, prefix: &str) -> Result<Value, Error> {
+    let field = |key: Value| {
+        let name = key.as_str()?;
+        let value = form.get_attr(name).ok()?.to_string();
+        Some((name.strip_prefix(prefix).filter(|_| !value.is_empty())?.to_owned(), value))
+    };
+    let fields: BTreeMap<String, String> = form.try_iter()?.filter_map(field).collect();
+    Ok(Serde(fields).into())
 }
 
 /// From RFC 3339, or from milliseconds since 1970.

@@ -37,6 +37,7 @@ mod restore_points;
 mod schedules;
 mod settings;
 mod sockets;
+mod stacks;
 mod streams;
 mod updates;
 mod templates;
@@ -58,6 +59,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         projects::endpoints,
         kept::endpoints,
         changes::endpoints,
+        stacks::endpoints,
         templates::endpoints,
         git::endpoints,
         streams::endpoints,

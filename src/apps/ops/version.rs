@@ -16,7 +16,7 @@ pub fn of(object: &impl kube::Resource) -> String {
 }
 
 /// Refuses a write that is based on another version.
-pub(super) fn check<K: Kind>(ctx: &Context, object: &K) -> Outcome {
+pub(crate) fn check<K: Kind>(ctx: &Context, object: &K) -> Outcome {
     let version = of(object);
     if ctx.version.as_ref().is_none_or(|wanted| *wanted == version) {
         return Ok(());

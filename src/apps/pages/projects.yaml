@@ -19,5 +19,8 @@
     call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
     then: >-
       none if answer.inherited or answer.events|selectattr('warning')|list
+      else url('/apps', answer.project, 'stack', template=query.template) if query.template
+      else url('/apps', answer.project, 'compose') if query.from == 'compose'
+      else url('/apps', answer.project, 'deploy', from='image') if query.from == 'image'
       else url('/apps', answer.project, 'connect', new='true') if answer.isNew
       else url('/apps', answer.project)

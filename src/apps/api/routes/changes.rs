@@ -132,7 +132,7 @@ async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome
 }
 
 /// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.
-async fn permitted(call: &Call, query: DeployQuery, body: Deployment) -> Outcome<Deploy> {
+pub(super) async fn permitted(call: &Call, query: DeployQuery, body: Deployment) -> Outcome<Deploy> {
     let DeployQuery { settings_from_source } = query;
     let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
     let mut deploy = Deploy { settings_from_source, may_not_set_access, ..body.read()? };

@@ -51,6 +51,7 @@ mod self_service;
 mod sign_in;
 mod sockets;
 mod store;
+mod templates;
 mod two_factor;
 mod upload;
 
@@ -84,6 +85,7 @@ fn main() -> ExitCode {
         revocation::tests(),
         sockets::tests(),
         credentials::tests(),
+        templates::tests(),
         previews::tests(),
         promotions::tests(),
         rehearsals::tests(),

@@ -18,6 +18,7 @@ import rehearsals from "./pages/rehearsals.js";
 import restorePoint from "./pages/restore-point.js";
 import settings from "./pages/settings.js";
 import sources from "./pages/sources.js";
+import stacks from "./pages/stacks.js";
 import terminal from "./pages/terminal.js";
 import twoFactor from "./pages/two-factor.js";
 
@@ -175,6 +176,7 @@ await tell({
   ...pipeline(tour),
   ...data(tour),
   ...rehearsals(tour),
+  ...stacks(tour),
 
   async "people, teams, tokens and the audit trail"() {
     await send("/people/new", "Add the person", { email: email("linus"), name: "<i>Linus</i>" });

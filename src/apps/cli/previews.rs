@@ -170,8 +170,8 @@ fn text(name: &str, all: &Previews) -> String {
     } else {
         table::plain(["NUMBER", "STATE", "COMMIT", "APP", "URL", "AUTHOR", "TITLE"], all.previews.iter().map(row))
     });
-    for Preview { number, commit, state, message, .. } in &all.previews {
-        lines.extend(message.iter().map(|message| format!("{number}: {message}")));
+    for Preview { number, commit, state, message, not_copied, .. } in &all.previews {
+        lines.extend(message.iter().chain(not_copied).map(|text| format!("{number}: {text}")));
         let command = format!("bko-install app previews approve {number} --commit {commit} -a {name}");
         let needs_approval = *state == PreviewState::WaitingForApproval;
         lines.extend(needs_approval.then(|| format!("{number}: review the commit, then run `{command}`")));

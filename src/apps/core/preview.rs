@@ -32,6 +32,8 @@ pub use self::approvals::{Approval, approvals, approve};
 pub use self::limits::{DEFAULT_TTL, Limits, check};
 pub use self::making::Preview;
 pub use self::message::Message;
+#[doc(hidden)]
+pub use self::message::not_copied;
 pub use self::plan::{Observed, Plan, Question, plan};
 pub use self::terms::{Terms, confine};
 pub use self::variables::Variables;

@@ -80,6 +80,8 @@ pub(crate) struct Preview {
     pub(crate) url: Option<String>,
     /// How it is.
     pub(crate) phase: Option<AppPhase>,
+    /// Which of its databases started empty, because previews cannot copy them.
+    pub(crate) not_copied: Option<String>,
 }
 
 /// Settings of previews. Those that are absent stay as they are.
@@ -134,7 +136,8 @@ pub(crate) fn describe(parent: &App, apps: &[Arc<App>], config: &Config) -> Prev
             (&app.metadata.namespace, &app.metadata.name) == (&namespace, &request.app)
                 && preview::parent(&app.metadata) == Some(name.as_str())
         };
-        let status = apps.iter().find(is_its).and_then(|app| app.status.as_ref());
+        let own = apps.iter().find(is_its);
+        let status = own.and_then(|app| app.status.as_ref());
         let approval = approvals.get(&request.number).filter(|approval| approval.commit == request.head);
         Preview {
             number: request.number,
@@ -151,6 +154,7 @@ pub(crate) fn describe(parent: &App, apps: &[Arc<App>], config: &Config) -> Prev
             app: request.app.clone(),
             url: status.and_then(|status| status.url.clone()),
             phase: status.and_then(|status| status.phase),
+            not_copied: own.map(Arc::as_ref).and_then(preview::not_copied),
         }
     };
     let mut previews = Vec::from_iter(requests(parent).filter(|_| enabled).map(shown));

@@ -5,11 +5,13 @@ use bko_base::condition;
 
 use super::terms::Terms;
 use crate::api::{App, AppPhase, PreviewState, READY, RehearsalPhase, RequestStatus, WAITING_FOR_ACCEPTANCE};
+use crate::bindings::AddonKind;
 use crate::config::Config;
 use crate::connection::{self, Notice, Progress};
 
 const REMOVED: &str = "any preview of this pull request was removed with its data.";
-const NOT_COPIED: &str = "\n\nVolumes are not copied, so they and the databases that run as processes started empty.";
+const EMPTY_MARIADB: &str = "MariaDB databases are not copied, so they started empty.";
+const EMPTY_VOLUMES: &str = "Volumes are not copied, so they and the databases that run as processes started empty.";
 
 /// The comment on a pull request, and the status of its newest commit.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +40,14 @@ fn progress(app: &App, commit: &str) -> Option<(Progress, Option<u32>)> {
 /// Whether a process with its own image has a volume, as a database does that is no add-on.
 fn keeps_data_in_processes(app: &App) -> bool {
     app.spec.processes.values().any(|process| process.image.is_some() && !process.volumes.is_empty())
+}
+
+/// Says which databases of a preview's App start empty even where data is copied, if it has any.
+pub fn not_copied(app: &App) -> Option<String> {
+    let has_mariadb = app.spec.bindings.iter().any(|binding| binding.addon_kind() == Some(AddonKind::MariaDb));
+    let sentences = [has_mariadb.then_some(EMPTY_MARIADB), keeps_data_in_processes(app).then_some(EMPTY_VOLUMES)];
+    let sentences = Vec::from_iter(sentences.into_iter().flatten());
+    (!sentences.is_empty()).then(|| sentences.join(" "))
 }
 
 /// The reason of an App's condition.
@@ -96,7 +106,7 @@ pub(super) fn of(
     let (text, notice) = match (request.state, state) {
         (PreviewState::Active, Progress::Success) => {
             let place = url.map(|url| format!(" at <{url}>")).unwrap_or_default();
-            let empty = if app.is_some_and(keeps_data_in_processes) { NOT_COPIED } else { "" };
+            let empty = app.and_then(not_copied).map(|text| format!("\n\n{text}")).unwrap_or_default();
             (format!("{commit} is ready{place}.{link}{empty}"), Some(notice(Progress::Success, "The preview is ready")))
         }
         (PreviewState::Active, _) if is_held => {
@@ -145,4 +155,23 @@ pub(super) fn of(
     let has_verdict = request.state == PreviewState::Active && (is_held || state != Progress::Pending);
     let report = report.filter(|_| has_verdict).map(|report| format!("\n\n{report}")).unwrap_or_default();
     Message { number, comment: comment(parent, &(text + &report)), notice }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_preview_says_which_databases_started_empty() {
+        let said = |spec: Value| not_copied(&App::new("shop-pr-7", bko_base::json::from_value(&spec).unwrap()));
+        let bound = |kind: &str| json!([{"kind": kind, "name": "db"}]);
+        let stack = json!({"db": {"image": "db:1", "volumes": [{"name": "rows", "path": "/rows"}]}});
+        assert_eq!(said(json!({"bindings": bound("Postgres")})), None);
+        assert_eq!(said(json!({"bindings": bound("MariaDB")})).unwrap(), EMPTY_MARIADB);
+        assert_eq!(said(json!({"processes": stack})).unwrap(), EMPTY_VOLUMES);
+        let both = said(json!({"bindings": bound("MariaDB"), "processes": stack}));
+        assert_eq!(both, Some(format!("{EMPTY_MARIADB} {EMPTY_VOLUMES}")));
+    }
 }

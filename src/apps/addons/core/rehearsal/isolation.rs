@@ -82,13 +82,12 @@ pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(Stri
         services().find(|service| service.metadata.namespace() == namespace && service.metadata.name() == name)
     };
     let mut all = Vec::new();
-    for &Server { kind, name, ip, .. } in servers {
+    for (kind, name) in planner.bound_addons() {
         let real = match kind {
             AddonKind::Postgres => {
-                all.push((
-                    format!("a test port on the copy of {name} that should be blocked"),
-                    SocketAddr::new(ip, WITNESS_PORT),
-                ));
+                let copy = servers.iter().find(|server| server.kind == kind && server.name == name);
+                let what = format!("a test port on the copy of {name} that should be blocked");
+                all.extend(copy.map(|copy| (what, SocketAddr::new(copy.ip, WITNESS_PORT))));
                 address(named(planner.namespace(), &names::postgres_service(name)), port(kind))
             }
             AddonKind::MariaDb | AddonKind::Redis => {

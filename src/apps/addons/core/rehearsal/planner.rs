@@ -198,8 +198,13 @@ impl<'a> Planner<'a> {
         [RehearsedRelease { is_live: false, release: self.new }].into_iter().chain(live).collect()
     }
 
-    /// The add-ons that either release is bound to.
+    /// The add-ons that a scratch server replaces.
     pub(super) fn addons(&self) -> Vec<(AddonKind, &'a str)> {
+        self.bound_addons().into_iter().filter(|(kind, _)| *kind != AddonKind::MariaDb).collect()
+    }
+
+    /// The add-ons that either release is bound to.
+    pub(super) fn bound_addons(&self) -> Vec<(AddonKind, &'a str)> {
         let bindings = self.rehearsed_releases().into_iter().flat_map(|which| &which.release.spec.bindings);
         let mut all = Vec::from_iter(bindings.filter_map(|one| Some((one.addon_kind()?, one.name.as_str()))));
         all.sort_unstable();

@@ -29,10 +29,7 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult {
     for (kind, name) in planner.addons() {
         let pod = match kind {
             AddonKind::Postgres => postgres_pod(planner, name)?,
-            AddonKind::MariaDb => {
-                let hint = "deploy without a rehearsal; the release command still gets a restore point";
-                return Err(no_copy(name, "rehearsals do not support MariaDB", Some(hint)));
-            }
+            AddonKind::MariaDb => continue,
             AddonKind::Redis => redis_pod(planner, name)?,
             AddonKind::ObjectBucket => bucket_pod(planner, name),
         };

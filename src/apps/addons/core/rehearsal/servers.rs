@@ -4,7 +4,7 @@
 //! point a release to them. IO: none.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use bko_apps_core::api::{Release, annotation};
 use bko_apps_core::bindings::AddonKind;
@@ -21,6 +21,8 @@ use crate::{bucket, rehearsal_agent};
 pub(super) const S3_KEY_ID: &str = "rehearsal";
 /// The port of the scratch server of a bucket.
 pub(super) const S3_PORT: u16 = 9000;
+/// The address of an add-on without a scratch server. A connection fails at once, and never leaves the pod.
+const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// A scratch server that accepts connections.
 pub(super) struct Server<'a> {
@@ -63,27 +65,31 @@ impl Server<'_> {
 
     /// The URL with which the app connects to the server.
     pub(super) fn url(&self, planner: &Planner<'_>) -> String {
-        let (password, address) = (planner.password(), SocketAddr::new(self.ip, port(self.kind)));
-        match self.kind {
-            AddonKind::Postgres => format!("postgresql://{OWNER}:{password}@{address}/{OWNER}"),
-            AddonKind::MariaDb => format!("mysql://{OWNER}:{password}@{address}/{OWNER}"),
-            AddonKind::Redis => format!("redis://default:{password}@{address}"),
-            AddonKind::ObjectBucket => format!("http://{address}"),
-        }
+        url(planner, self.kind, self.ip)
     }
+}
 
-    /// The value that replaces `key` of the real add-on's Secret.
-    fn value(&self, planner: &Planner<'_>, key: &str) -> String {
-        match key {
-            "host" => self.ip.to_string(),
-            "port" => port(self.kind).to_string(),
-            "username" | "dbname" => OWNER.into(),
-            "password" | "AWS_SECRET_ACCESS_KEY" => planner.password(),
-            "AWS_ACCESS_KEY_ID" => S3_KEY_ID.into(),
-            "AWS_REGION" => bucket::REGION.into(),
-            "BUCKET" => bucket::name(planner.namespace(), self.name),
-            _ => self.url(planner),
-        }
+fn url(planner: &Planner<'_>, kind: AddonKind, ip: IpAddr) -> String {
+    let (password, address) = (planner.password(), SocketAddr::new(ip, port(kind)));
+    match kind {
+        AddonKind::Postgres => format!("postgresql://{OWNER}:{password}@{address}/{OWNER}"),
+        AddonKind::MariaDb => format!("mysql://{OWNER}:{password}@{address}/{OWNER}"),
+        AddonKind::Redis => format!("redis://default:{password}@{address}"),
+        AddonKind::ObjectBucket => format!("http://{address}"),
+    }
+}
+
+/// The value that replaces `key` of the real add-on's Secret, and leads to `ip`.
+fn value(planner: &Planner<'_>, (kind, name): (AddonKind, &str), ip: IpAddr, key: &str) -> String {
+    match key {
+        "host" => ip.to_string(),
+        "port" => port(kind).to_string(),
+        "username" | "dbname" => OWNER.into(),
+        "password" | "AWS_SECRET_ACCESS_KEY" => planner.password(),
+        "AWS_ACCESS_KEY_ID" => S3_KEY_ID.into(),
+        "AWS_REGION" => bucket::REGION.into(),
+        "BUCKET" => bucket::name(planner.namespace(), name),
+        _ => url(planner, kind, ip),
     }
 }
 
@@ -125,13 +131,16 @@ pub(super) fn variables(planner: &Planner<'_>, release: &Release) -> StepResult<
     let secret = planner.observed.project.secret(&release.spec.env_secret);
     let bound = secret.and_then(|secret| secret.metadata.annotation(annotation::BOUND_VARS)).unwrap_or_default();
     let mut values = BTreeMap::new();
-    for server in all(planner)? {
-        for binding in release.spec.bindings.iter().filter(|binding| binding.is_to(server.kind, server.name)) {
+    let servers = all(planner)?;
+    for (kind, addon) in planner.bound_addons() {
+        let server = servers.iter().find(|server| server.kind == kind && server.name == addon);
+        let ip = server.map_or(NOWHERE, |server| server.ip);
+        for binding in release.spec.bindings.iter().filter(|binding| binding.is_to(kind, addon)) {
             for (name, start, key) in binding.sources() {
-                values.insert(name, format!("{start}{}", server.value(planner, key)));
+                values.insert(name, format!("{start}{}", value(planner, (kind, addon), ip, key)));
             }
             if let Some(name) = binding.public_variable().filter(|name| bound.split(',').any(|one| one == name)) {
-                values.insert(name, server.url(planner));
+                values.insert(name, url(planner, kind, ip));
             }
         }
     }

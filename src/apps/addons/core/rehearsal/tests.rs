@@ -189,6 +189,35 @@ fn no_job_has_a_way_to_anything_real() {
 }
 
 #[test]
+fn a_mariadb_is_neither_copied_nor_reached_and_the_report_says_so() {
+    let mut world = World::new();
+    let binding = json!({"kind": "MariaDB", "name": "blog", "prefix": "BLOG"});
+    world.rehearsal.spec.candidate.bindings.push(read(&binding));
+    let metadata = json!({"name": "blog-mariadb", "namespace": world::PROJECT});
+    world.observed.services.push(read(&json!({"metadata": metadata, "spec": {"clusterIP": "10.96.0.5"}})));
+    world.restore();
+    assert!(names(&world, "Job").iter().all(|name| !name.contains("blog")));
+    let values = world.get("Secret", "r3-new")["stringData"].clone();
+    for name in world.rehearsal.spec.candidate.bindings.iter().flat_map(|binding| binding.variables()) {
+        assert!(values[&name].is_string(), "{name}");
+    }
+    assert!(values["BLOG_URL"].as_str().unwrap().ends_with("@127.0.0.1:3306/app"), "{values}");
+    let order = &world.get("Pod", "r3-command")["spec"]["initContainers"][1]["env"][0]["value"];
+    assert!(order.as_str().unwrap().contains("10.96.0.5:3306"), "the real database must be closed: {order}");
+
+    world.run("r3-command", false);
+    world.findings = Some(json!({"millis": 1234}));
+    world.end("r3-command", 0);
+    world.run("r3-new-web", true);
+    world.run("r3-live-web", true);
+    world.wait(7);
+    world.end("r3-live-release", 0);
+    assert_eq!(world.rehearsal.phase(), Passed);
+    let gaps = rehearsal_report::Outline::of(&world.rehearsal).not_checked;
+    assert!(gaps[0].starts_with("The MariaDB database blog, which was not copied."), "{gaps:?}");
+}
+
+#[test]
 fn a_command_that_fails_is_explained_without_a_row() {
     let mut world = World::migrating();
     world.log = "could not create unique index\nDETAIL:  Key (email)=(canary) is duplicated.\n".into();

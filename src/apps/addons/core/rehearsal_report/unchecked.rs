@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::{DatabaseFindings, Rehearsal, RehearsalPhase, RehearsalReport, ReleaseSpec};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::render::rehearsal::left_out;
 
 use super::{format_count, line};
@@ -12,10 +13,11 @@ use super::{format_count, line};
 /// How many tables of a database are named as not fully compared.
 const MAX_TABLES: usize = 5;
 
-/// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim, but what it lacks of a stack
-/// may explain its failure.
+/// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim, but what it lacks of a stack,
+/// or a MariaDB, may explain its failure.
 pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<String> {
     let mut gaps = of_stack(&rehearsal.spec.candidate);
+    gaps.extend(of_mariadb(&rehearsal.spec.candidate));
     if !matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
         return if rehearsal.phase() == RehearsalPhase::Failed { gaps } else { Vec::new() };
     }
@@ -61,6 +63,14 @@ fn of_stack(release: &ReleaseSpec) -> Vec<String> {
         gaps.push(format!("The volumes {names}, and any database that a process keeps there. They were not copied."));
     }
     gaps.iter().map(|gap| line(gap)).collect()
+}
+
+/// The MariaDB databases of a release, for which a rehearsal has no servers.
+fn of_mariadb(release: &ReleaseSpec) -> Vec<String> {
+    let bindings = release.bindings.iter().filter(|binding| binding.addon_kind() == Some(AddonKind::MariaDb));
+    let names = BTreeSet::from_iter(bindings.map(|binding| binding.name.as_str()));
+    let gap = |name: &str| format!("The MariaDB database {name}, which was not copied. Its variables led nowhere.");
+    names.into_iter().map(|name| line(&gap(name))).collect()
 }
 
 /// The values of a database that the release command may have changed unnoticed.

@@ -32,7 +32,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::Resource;
 pub(crate) use network::{policies, route, service};
 pub use one_off_as::one_off_as;
-pub(crate) use own_settings::secret_entries;
+pub(crate) use own_settings::{app_variable, secret_entries};
 pub use process::one_off;
 pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job, single_run};
 pub(crate) use standby::{standby_job, standby_order};

@@ -27,14 +27,8 @@ type Unset = BTreeMap<String, String>;
 
 /// A variable of the app, as a process of the app's image would see it.
 fn value_of(spec: &ReleaseSpec, environment: &Environment, name: &str) -> Option<String> {
-    let plain = |name: &str| match environment.get(name) {
-        Some(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
-        None => spec.default_env.shared.get(name).cloned(),
-    };
-    match spec.default_env.from.get(name).filter(|_| environment.get(name).is_none()) {
-        Some(from) => template::expand(from, &plain).ok(),
-        None => plain(name),
-    }
+    let stored = |name: &str| environment.get(name).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    render::app_variable(spec, &stored, name)
 }
 
 /// What the Secret of a process holds. Variables without a value are added to `unset`.

@@ -1,6 +1,6 @@
 //! What a process brings of its own into its pods: variables, files, a working folder and shared memory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, KeyToPath, PodSpec, SecretVolumeSource, Volume, VolumeMount};
@@ -34,6 +34,19 @@ pub(crate) fn secret_entries(process: &Process) -> Vec<SecretEntry<'_>> {
         entries.push(SecretEntry { key: file_key(index), name, text, is_variable: false, is_template: file.expand });
     }
     entries
+}
+
+/// A variable of the app, as a process of the app's image would see it. `stored` looks into the release's environment.
+pub(crate) fn app_variable(
+    release: &ReleaseSpec,
+    stored: &dyn Fn(&str) -> Option<String>,
+    name: &str,
+) -> Option<String> {
+    let plain = |name: &str| stored(name).or_else(|| release.default_env.shared.get(name).cloned());
+    match release.default_env.from.get(name).filter(|_| stored(name).is_none()) {
+        Some(from) => template::expand(from, &plain).ok(),
+        None => plain(name),
+    }
 }
 
 fn is_template(text: &str) -> bool {
@@ -141,6 +154,36 @@ pub(super) fn follow_rehearsal(pod: &mut PodSpec, release: &ReleaseSpec) {
             }
         }
     }
+}
+
+/// Lets a pod that has a file with `expand` mount its files from `secret`, since the process's Secret has the real
+/// credentials. Returns what `secret` must hold, which is nothing for any other pod. `stored` looks into the
+/// rehearsal's environment.
+///
+/// # Errors
+/// The path of a file that cannot be expanded.
+pub fn expand_files(
+    pod: &mut PodSpec,
+    release: &ReleaseSpec,
+    secret: &str,
+    stored: &dyn Fn(&str) -> Option<String>,
+) -> Result<BTreeMap<String, String>, String> {
+    let mut contents = BTreeMap::new();
+    let process = pod.containers.first().and_then(|container| release.processes.get(&container.name));
+    let process = process.filter(|process| process.files.iter().any(|file| file.expand));
+    let volume = pod.volumes.iter_mut().flatten().find(|volume| volume.name == FILES);
+    let Some((process, source)) = process.zip(volume.and_then(|volume| volume.secret.as_mut())) else {
+        return Ok(contents);
+    };
+    source.secret_name = Some(secret.into());
+    for (index, file) in process.files.iter().enumerate() {
+        let text = match file.expand {
+            true => template::expand(&file.content, &|name| app_variable(release, stored, name)).ok(),
+            false => Some(file.content.clone()),
+        };
+        contents.insert(file_key(index), text.ok_or_else(|| file.path.clone())?);
+    }
+    Ok(contents)
 }
 
 #[cfg(test)]

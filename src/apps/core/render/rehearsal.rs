@@ -3,6 +3,8 @@
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+#[doc(hidden)]
+pub use super::own_settings::expand_files;
 use super::process::{self, Pace};
 use super::{awaited, own_settings};
 use crate::api::{App, Process, Release, ReleaseSpec};
@@ -18,13 +20,12 @@ pub fn policy(app: &str) -> String {
 }
 
 /// The process types of a stack that a rehearsal does not start. They need other processes, of which a
-/// rehearsal has no copies, or their files name the real add-ons.
+/// rehearsal has no copies.
 #[doc(hidden)]
 pub fn left_out(release: &ReleaseSpec) -> Vec<&str> {
     let needs_stack = |one: &Process| one.image.is_some() || one.once || !one.after.is_empty();
     let all = release.processes.iter().filter(|(name, one)| *name != RELEASE && one.schedule.is_none());
-    let left_out = all.filter(|(_, one)| needs_stack(one) || one.files.iter().any(|file| file.expand));
-    left_out.map(|(name, _)| name.as_str()).collect()
+    all.filter(|(_, one)| needs_stack(one)).map(|(name, _)| name.as_str()).collect()
 }
 
 /// The process types of a release that the App wants to run all the time, and that a rehearsal starts.

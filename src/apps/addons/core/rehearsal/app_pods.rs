@@ -1,10 +1,10 @@
 //! Turns a release's real pod into a Job of a rehearsal, in which the app's code can reach nothing real.
 //!
-//! In: the pod of a release command, an instance or a check. Out: a Job whose pod has empty volumes, variables that
-//! point to the scratch servers, and an init container that verifies its isolation. IO: none.
+//! In: the pod of a release command, an instance or a check. Out: a Job whose pod has empty volumes, variables and
+//! files that point to the scratch servers, and an init container that verifies its isolation. IO: none.
 
 use bko_apps_core::api::RehearsalStep;
-use bko_apps_core::render::rehearsal::detach;
+use bko_apps_core::render::rehearsal::{detach, expand_files};
 use bko_workload::parts::{strings, variable};
 use k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVar, PodSpec, SecretEnvSource};
 
@@ -18,6 +18,25 @@ use crate::rehearsal_agent::{HOLD, Hold, ORDER, PROVE, Prove};
 /// Creates the Secret that replaces the variables of a release's add-ons with those of the scratch servers.
 pub(super) fn ensure_variables(planner: &mut Planner<'_>, which: RehearsedRelease<'_>) -> StepResult {
     planner.ensure_secret(which.name(), servers::variables(planner, which.release)?);
+    Ok(())
+}
+
+/// Gives the pod of the Job called `part` files that are expanded with the same values as its variables.
+fn ensure_files(planner: &mut Planner<'_>, part: &str, which: RehearsedRelease<'_>, pod: &mut PodSpec) -> StepResult {
+    let (release, part) = (&which.release.spec, format!("files-{part}"));
+    let replaced = servers::variables(planner, which.release)?;
+    let real = planner.observed.project.secret(&release.env_secret).and_then(|secret| secret.data.as_ref());
+    let stored = |name: &str| match replaced.get(name) {
+        Some(value) => Some(value.clone()),
+        None => Some(String::from_utf8_lossy(&real?.get(name)?.0).into_owned()),
+    };
+    let files = expand_files(pod, release, &planner.name(&part), &stored).map_err(|path| {
+        let why = "it needs a config var that is not set, or is larger than 1 MiB";
+        fail("InvalidSpec", &format!("the file {path} of the {} release cannot be expanded: {why}", which.name()), None)
+    })?;
+    if !files.is_empty() {
+        planner.ensure_secret(&part, files);
+    }
     Ok(())
 }
 
@@ -36,6 +55,7 @@ pub(super) fn start(
              app's image",
         ));
     }
+    ensure_files(planner, part, which, &mut pod)?;
     pod.active_deadline_seconds = None;
     pod.containers.iter_mut().for_each(|container| container.lifecycle = None);
     let Some(app) = pod.containers.first_mut() else {

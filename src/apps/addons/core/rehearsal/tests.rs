@@ -218,6 +218,36 @@ fn a_mariadb_is_neither_copied_nor_reached_and_the_report_says_so() {
 }
 
 #[test]
+fn files_get_the_same_values_as_the_variables() {
+    let mut world = World::new();
+    // "real" and "key".
+    world.observed.project.secrets[2].data = read(&json!({"DATABASE_URL": "cmVhbA==", "KEY": "a2V5"}));
+    let files = json!([
+        {"path": "/a", "content": "${DATABASE_URL} ${DERIVED} ${KEY}", "expand": true},
+        {"path": "/b", "content": "${KEY}"},
+    ]);
+    let candidate = &mut world.rehearsal.spec.candidate;
+    candidate.default_env.from.insert("DERIVED".into(), "${DATABASE_URL}?ssl".into());
+    candidate.processes.values_mut().for_each(|process| process.files = read(&files));
+    world.restore();
+    world.run("r3-command", false);
+    world.findings = Some(json!({"millis": 1234}));
+    world.end("r3-command", 0);
+    let url: String = read(&world.get("Secret", "r3-new")["stringData"]["DATABASE_URL"]);
+    for (pod, secret) in [("r3-command", "r3-files-command"), ("r3-new-web", "r3-files-new-web")] {
+        let want = json!({"file-0": format!("{url} {url}?ssl key"), "file-1": "${KEY}"});
+        assert_eq!(world.get("Secret", secret)["stringData"], want);
+        let volumes = world.get("Pod", pod)["spec"]["volumes"].as_array().unwrap();
+        assert_eq!(volumes.iter().find(|one| one["name"] == "bko-files").unwrap()["secret"]["secretName"], secret);
+    }
+    world.run("r3-new-web", true);
+    world.run("r3-live-web", true);
+    world.wait(7);
+    world.end("r3-live-release", 0);
+    assert_eq!((world.rehearsal.phase(), world.made.len()), (Passed, 0));
+}
+
+#[test]
 fn a_command_that_fails_is_explained_without_a_row() {
     let mut world = World::migrating();
     world.log = "could not create unique index\nDETAIL:  Key (email)=(canary) is duplicated.\n".into();

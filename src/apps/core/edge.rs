@@ -155,10 +155,25 @@ pub fn route_name(app: &str) -> String {
     format!("app-{}-{}", cut(app, 48), &hex::encode(Sha256::digest(app))[..10])
 }
 
-/// The same for a site of an app.
+/// The same for a site of an app. It begins with a hash of the app, by which logs and counters find the site's app.
 pub(crate) fn site_route_name(app: &str, site: &str) -> String {
     let hash = hex::encode(Sha256::digest(format!("{app}/{site}")));
-    format!("site-{}-{}", cut(&format!("{site}-{app}"), 47), &hash[..10])
+    format!("site-{}-{}-{}", owner_hash(&service_name(app)), cut(site, 26), &hash[..10])
+}
+
+/// Long enough that nobody finds an app's name with the hash of another, and so reads its requests.
+const OWNER_HASH_LENGTH: usize = 20;
+
+fn owner_hash(service: &str) -> String {
+    hex::encode(&Sha256::digest(service)[..OWNER_HASH_LENGTH / 2])
+}
+
+/// What the names of the services of all sites of one app begin with, and those of no other app. `service` is the
+/// app's [`service_name`], or the service of one of its sites.
+pub fn site_service_prefix(service: &str) -> String {
+    let start = format!("{NAMESPACE}-site-");
+    let named = service.strip_prefix(&start).and_then(|rest| rest.get(..OWNER_HASH_LENGTH));
+    format!("{start}{}-", named.map_or_else(|| owner_hash(service), str::to_owned))
 }
 
 /// The site that an object in the edge's namespace belongs to. Those of `web` have none.
@@ -200,7 +215,7 @@ pub fn service_name(app: &str) -> String {
     service_of_route(&route_name(app))
 }
 
-/// The [`service_name`] of the app whose [`route_name`] is given.
+/// The name in Traefik of the service of a route: for a [`route_name`], the [`service_name`] of its app.
 pub(crate) fn service_of_route(route: &str) -> String {
     let whole = format!("{NAMESPACE}-{route}-80");
     format!("{}@kubernetes", Vec::from_iter(whole.split('-').filter(|word| !word.is_empty())).join("-"))

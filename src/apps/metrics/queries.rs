@@ -1,4 +1,4 @@
-//! All PromQL. Nothing of a caller gets into it but the checked name of an app, in an exact match. IO: Prometheus.
+//! All PromQL. Nothing of a caller gets into it but the checked name of an app. IO: Prometheus.
 
 use anyhow::Result;
 use bko_apps_core::{edge, project, validate};
@@ -13,15 +13,22 @@ use crate::usage::Containers;
 pub(crate) async fn of_app(prometheus: &Prometheus, app: &str, window: &Window) -> Result<(Counters, Containers)> {
     validate::name(app).map_err(anyhow::Error::msg)?;
     let requests = async {
-        let service = edge::service_name(app);
-        let found = counters(prometheus, &format!("service=\"{service}\""), window).await?;
+        let services = services(app);
+        let found = counters(prometheus, &format!("service=~\"{services}\""), window).await?;
         if !found.requests.is_empty() {
             return Ok(found);
         }
         // A ServiceMonitor has a label `service` of its own, and renames Traefik's.
-        counters(prometheus, &format!("exported_service=\"{service}\""), window).await
+        counters(prometheus, &format!("exported_service=~\"{services}\""), window).await
     };
     try_join!(requests, containers(prometheus, app, window))
+}
+
+/// A pattern for the services of an app's `web` and of its sites, also former ones. A checked name has no character
+/// that is special in a pattern, and Prometheus anchors both ends.
+fn services(app: &str) -> String {
+    let web = edge::service_name(app);
+    format!("{web}|{}.+", edge::site_service_prefix(&web))
 }
 
 /// A router counts a request once, as its visitor saw it. A service counts each try, and no maintenance page.
@@ -93,4 +100,18 @@ pub(crate) async fn of_nodes(prometheus: &Prometheus, now: i64) -> Result<(Serie
         each("1000 * rate", "cpu_usage_seconds_total", busy),
         each("last_over_time", "memory_working_set_bytes", taken),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pattern_has_web_and_the_sites_and_no_other_wildcard() {
+        let pattern = services("shop");
+        let (web, sites) = pattern.strip_suffix(".+").unwrap().split_once('|').unwrap();
+        assert_eq!(web, edge::service_name("shop"));
+        assert_eq!(sites, edge::site_service_prefix(web));
+        assert!(web.chars().chain(sites.chars()).all(|it| it.is_ascii_alphanumeric() || "-@".contains(it)));
+    }
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use bko_apps_core::edge::{NAMESPACE, Traffic, service_name};
+use bko_apps_core::edge::{NAMESPACE, Traffic, service_name, site_service_prefix};
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::watches::Cache;
@@ -28,6 +28,15 @@ struct Reading {
     instance: Instance,
     requests: BTreeMap<String, u64>,
     checked: BTreeSet<String>,
+}
+
+impl Reading {
+    /// The requests to an app's `web` and to its sites.
+    fn requests_of(&self, service: &str) -> u64 {
+        let prefix = site_service_prefix(service);
+        let sites = self.requests.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix));
+        sites.map(|(_, count)| count).chain(self.requests.get(service)).sum()
+    }
 }
 
 /// The gauge of pods that cannot be read. It falls to zero with the term, as only a leader reads them.
@@ -72,7 +81,7 @@ impl Watched {
 
     /// `readings` is empty unless every instance has answered. `drowsy` is what it was before they were asked.
     fn note(&mut self, service: &str, readings: &[Reading], drowsy: Option<&String>, now: Instant) {
-        let count = |one: &Reading| (one.instance.clone(), one.requests.get(service).copied().unwrap_or(0));
+        let count = |one: &Reading| (one.instance.clone(), one.requests_of(service));
         let counts = Vec::from_iter(readings.iter().map(count));
         let since = self.counts.take().filter(|(old, _)| *old == counts).map_or(now, |(_, since)| since);
         (self.still, self.counts) = (now - since, (!counts.is_empty()).then_some((counts, since)));
@@ -231,5 +240,20 @@ mod tests {
         assert_eq!(ask("3"), Traffic::Idle);
         counters.forget(&key);
         assert_eq!((counters.pause(), ask("3")), (None, Traffic::Busy));
+    }
+
+    #[test]
+    fn requests_to_a_site_keep_only_its_own_app_awake() {
+        let (site, start) = (site_service_prefix(&service_name("shop")) + "admin-80@kubernetes", Instant::now());
+        let traffic = |name: &str| {
+            let mut app = Watched { after: Duration::from_secs(10), ..Watched::default() };
+            for second in [0, 20] {
+                let (instance, requests) = ((None, 0, IpAddr::from([10, 0, 0, 1])), [(site.clone(), second)].into());
+                let readings = [Reading { instance, requests, checked: BTreeSet::new() }];
+                app.note(&service_name(name), &readings, None, start + Duration::from_secs(second));
+            }
+            app.traffic()
+        };
+        assert_eq!(["shop", "blog"].map(traffic), [Traffic::Busy, Traffic::Idle]);
     }
 }

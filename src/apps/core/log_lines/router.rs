@@ -55,7 +55,7 @@ impl Request {
         bko_base::json::from_slice(line).ok()
     }
 
-    /// The [`edge::service_name`] of the app whose route took the request. A visitor cannot choose it.
+    /// The service whose route took the request: an [`edge::service_name`], or a site's. A visitor cannot choose it.
     pub fn service(&self) -> Option<String> {
         // A request that reached no instance has no service, and Traefik before 3.7 names no Ingress.
         self.kubernetes_ingress_name.as_deref().map(edge::service_of_route).or_else(|| self.service_name.clone())

@@ -74,13 +74,13 @@ impl Queue {
     }
 }
 
-/// The queues of all apps, by the name of each app's service in the edge.
+/// The queues of all apps, by [`edge::site_service_prefix`], so that `web` and the sites of an app share one.
 #[derive(Default)]
 struct Queues(Mutex<BTreeMap<String, Arc<Queue>>>);
 
 impl Queues {
-    fn of(&self, service: String) -> Arc<Queue> {
-        lock(&self.0).entry(service).or_default().clone()
+    fn of(&self, service: &str) -> Arc<Queue> {
+        lock(&self.0).entry(edge::site_service_prefix(service)).or_default().clone()
     }
 
     /// Queues one line of a pod's log, unless it is no later than `latest`.
@@ -92,7 +92,7 @@ impl Queues {
         if let Some(text) = request.line()
             && let Some(service) = request.service().filter(|service| service.ends_with("@kubernetes"))
         {
-            self.of(service).push(Line { pod: pod.clone(), time, text });
+            self.of(&service).push(Line { pod: pod.clone(), time, text });
         }
     }
 }
@@ -113,7 +113,7 @@ impl EdgeLog {
         // Projects come and go, so the empty queues that nobody reads are removed here.
         let is_used = |queue: &Arc<Queue>| Arc::strong_count(queue) > 1 || !lock(&queue.waiting).lines.is_empty();
         lock(&self.queues.0).retain(|_, queue| is_used(queue));
-        self.queues.of(edge::service_name(project))
+        self.queues.of(&edge::service_name(project))
     }
 
     pub(super) fn has_pod(&self, uid: &str) -> bool {
@@ -202,6 +202,19 @@ mod tests {
             Vec::from_iter(waiting.lines.iter().map(|line| line.time.as_second() % 60))
         };
         assert_eq!(["shop", "blog", "shop-a"].map(seconds), [vec![1, 3], vec![2], vec![]]);
+    }
+
+    #[test]
+    fn a_request_to_a_site_is_queued_for_its_app() {
+        let log = EdgeLog::new();
+        let service = edge::site_service_prefix(&edge::service_name("shop")) + "admin-0123456789-80@kubernetes";
+        let request = json!({
+            "DownstreamStatus": 500, "Duration": 1, "RequestMethod": "GET", "RequestPath": "/",
+            "RequestHost": "admin--shop.example.org", "ServiceName": service,
+        });
+        log.queues.take_line(&Arc::from("edge"), format!("2026-01-01T00:00:01Z {request}").as_bytes(), &mut None);
+        let count = |app: &str| log.queue(app).take().now_or_never().unwrap_or_default().lines.len();
+        assert_eq!(["blog", "shop"].map(count), [0, 1]);
     }
 
     #[test]

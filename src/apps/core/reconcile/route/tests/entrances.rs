@@ -55,6 +55,16 @@ fn a_site_has_its_own_route_sign_in_and_policy() {
 }
 
 #[test]
+fn the_service_of_a_site_names_its_app() {
+    let world = World::running(with_site(json!({})));
+    let service = edge::service_of_route(&text(&of_site(&world, "Ingress")["metadata"]["name"]));
+    let prefix = |app: &str| edge::site_service_prefix(&edge::service_name(app));
+    assert!(service.starts_with(&prefix("shop")) && !service.starts_with(&prefix("shop-a")), "{service}");
+    assert_eq!(edge::site_service_prefix(&service), prefix("shop"));
+    assert!(edge::site_route_name(&"a".repeat(63), &"b".repeat(63)).len() <= 63);
+}
+
+#[test]
 fn a_site_closes_with_its_app_before_anything_else_is_written() {
     let mut world = World::running(with_site(json!({})));
     world.edit(json!({"access": "authenticated"}));

@@ -82,7 +82,8 @@ fn one(process: &Process, resource: &str) -> i128 {
 
 /// What the processes take that run all the time, with so many instances.
 fn lasting(pass: &Pass<'_>, processes: &BTreeMap<String, Process>, resource: &str, count: ReplicaCount) -> i128 {
-    let lasting = processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none());
+    let lasting =
+        processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none() && !process.once);
     lasting.map(|(name, process)| one(process, resource) * i128::from(count(pass, name, process))).sum()
 }
 

@@ -100,6 +100,21 @@ fn a_single_run_is_repeated_only_after_a_failure_or_a_change() {
 }
 
 #[test]
+fn a_single_run_takes_no_lasting_share_of_a_quota() {
+    let mut world = stack(json!({"init": {"image": image("7"), "once": true}, "web": {"after": ["init"]}}));
+    end_last_job(&mut world, "Complete");
+    world.run();
+    for (pods, surge) in [("2", json!("100%")), ("1", json!(1))] {
+        let quota = json!({"metadata": {"name": "all"}, "spec": {"hard": {"count/pods": pods}}});
+        world.observed.quotas = vec![Arc::new(bko_base::json::from_value(&quota).unwrap())];
+        world.run();
+        let strategy = &world.object("Deployment", "shop-web")["spec"]["strategy"];
+        assert_eq!(strategy["rollingUpdate"]["maxSurge"], surge, "{pods}");
+        assert!(world.conditions().iter().all(|one| !one.contains("QuotaExceeded")), "{:?}", world.conditions());
+    }
+}
+
+#[test]
 fn a_service_starts_before_the_release_command_that_needs_it() {
     let processes = json!({"db": {"image": image("7")}, "release": {"command": ["migrate"]}, "web": {"after": ["db"]}});
     let mut world = stack(processes);

@@ -85,7 +85,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, main: Option<&Service<'a>>, plan
     databases::replace_by_addons(&mut members, &mut variables, plan);
     names::rename_hosts(&mut members);
     write(file, &mut members, &mut variables, plan);
-    public::write(&members, &hosts, plan);
+    public::write(file, &members, &hosts, &mut variables, plan);
     for member in &members {
         ports::write(member, &hosts, is_template, &mut variables, plan);
     }

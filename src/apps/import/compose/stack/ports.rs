@@ -104,6 +104,12 @@ pub(super) fn listed_for_http(service: &Service<'_>, variables: &mut Variables) 
     candidates.map(|port| port.target).min_by_key(|port| !USUAL.contains(port))
 }
 
+/// The first listed TCP port, whatever its protocol.
+pub(super) fn first_for_tcp(service: &Service<'_>, variables: &mut Variables) -> Option<u16> {
+    let mut listed = ["expose", "ports"].into_iter().flat_map(|key| all(service, key, variables));
+    listed.find(|port| !port.is_udp).map(|port| port.target)
+}
+
 pub(super) fn name_those_of_addon(service: &Service<'_>, variables: &mut Variables, plan: &mut Plan) {
     for port in all(service, "ports", variables) {
         if port.is_public && port.published.is_some() {

@@ -142,11 +142,22 @@ pub(super) fn name_sites(
     }
 }
 
-pub(super) fn write(members: &[Member<'_, '_>], hosts: &[Host<'_, '_>], plan: &mut Plan) {
+pub(super) fn write(
+    file: &File<'_, '_>,
+    members: &[Member<'_, '_>],
+    hosts: &[Host<'_, '_>],
+    variables: &mut Variables,
+    plan: &mut Plan,
+) {
     for Member { service, process, .. } in members {
         let own = Vec::from_iter(hosts.iter().filter(|host| host.service.name == service.name));
         if process == WEB && own.is_empty() {
             plan.keep_private(&service.node, "this service runs as web, and has no public HTTP port");
+            // A private `web` is checked on a port too, which would otherwise be the image's or 8080.
+            let port = likely_port(file, service, variables).or_else(|| ports::first_for_tcp(service, variables));
+            if let Some(port) = port {
+                plan.put(&service.node, &["processes", process, "port"], port);
+            }
         }
         for host in own {
             match (&host.site, host.port) {

@@ -75,6 +75,14 @@ fn what_was_private_stays_private() {
 }
 
 #[test]
+fn a_private_web_gets_the_port_that_its_service_lists() {
+    for keys in ["expose: ['9001']", "ports: ['127.0.0.1:81:9001']"] {
+        let (file, _) = stack(&format!("web: {{image: site, {keys}}}"));
+        assert_eq!(json!([file["exposure"], file["processes"]["web"]["port"]]), json!(["internal", 9001]), "{keys}");
+    }
+}
+
+#[test]
 fn access_to_the_node_is_refused_with_the_reason() {
     for keys in ["privileged: true", "network_mode: host", "devices: [/dev/kvm]", "volumes: ['/run/docker.sock:/s']"] {
         let (file, summary) = stack(&format!("agent: {{image: agent, {keys}}}"));

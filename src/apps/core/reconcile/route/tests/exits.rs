@@ -49,6 +49,27 @@ fn exits_survive_a_restart_and_a_deploy() {
 }
 
 #[test]
+fn the_exit_of_a_process_with_its_own_image_is_kept_once_with_the_release_of_its_time() {
+    let mut world = World::new("edge", json!({"processes": {"web": {}, "db": {"image": "db:1"}}}));
+    world.run();
+    let labels = world.object("Deployment", "shop-db")["spec"]["template"]["metadata"]["labels"].clone();
+    let crashed = |second: i64| {
+        let mut pod = restarted("a", "Error", 3, second);
+        pod.metadata.labels = bko_base::json::from_value(&labels).unwrap();
+        vec![pod]
+    };
+    let releases = |world: &World| Vec::from_iter(world.status().exits.iter().map(|exit| exit.release));
+    observe(&mut world, crashed(4_000_000_000));
+    observe(&mut world, Vec::new());
+    world.edit(json!({"image": image("2")}));
+    world.run();
+    observe(&mut world, crashed(4_000_000_000));
+    assert_eq!(releases(&world), [Some(1)]);
+    observe(&mut world, crashed(4_000_000_100));
+    assert_eq!(releases(&world), [Some(2), Some(1)]);
+}
+
+#[test]
 fn a_crash_loop_writes_once_a_minute_and_pushes_out_no_other_cause() {
     let mut world = World::running(json!({}));
     observe(&mut world, vec![restarted("a", "OOMKilled", 137, 1)]);

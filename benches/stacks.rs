@@ -40,7 +40,7 @@ async fn deploy(world: &World, app: &str) -> Result<f64> {
         })
     };
     let processes: Map<String, Value> = SERVICES.map(|it| (it.to_owned(), process(it))).into_iter().collect();
-    let file = json!({"name": app, "exposure": "internal", "processes": processes});
+    let file = json!({"name": app, "create": true, "exposure": "internal", "processes": processes});
     write(&format!("{app}/shpyrd.yaml"), file.to_string())?;
     let begun = Instant::now();
     world.sh(app, "bko-install app deploy").await?;

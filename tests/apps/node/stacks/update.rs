@@ -24,6 +24,8 @@ async fn deploy(app: Stack<'_>) -> Result<()> {
     app.check_out("mosquitto").await?;
     app.world.sh(app.name, &format!("sed -i 's/eclipse-mosquitto:2/{IMAGE}/' compose.yaml")).await?;
     app.init().await?;
+    // This installation watches no new instance, so one without a health check would pass before it has crashed.
+    app.world.sh(app.name, "echo 'rollout: {watch: 5s}' >>shpyrd.yaml").await?;
     app.app(0, "deploy").await?;
     client(app).await?.publish(MESSAGE).await
 }

@@ -187,6 +187,26 @@ fn a_template_of_dokploy_gets_its_hosts_variables_and_files() {
 }
 
 #[test]
+fn the_examples_are_converted_whole() {
+    macro_rules! example {
+        ($folder:literal: $($name:literal),+) => {{
+            let (file, summary) =
+                convert(&[$(($name, include_str!(concat!("../../../../../examples/stacks/", $folder, "/", $name)))),+]);
+            assert!(summary.whole && summary.required.is_empty(), "{summary:?}");
+            file
+        }};
+    }
+    let blog = example!("wordpress": "compose.yaml", "nginx.conf", "setup.php");
+    assert_eq!(blog["bindings"][0]["kind"], "MariaDB", "{blog}");
+    assert!(blog["processes"]["setup"]["once"] == true && blog["processes"]["web"]["port"] == 80, "{blog}");
+    let tasks = example!("celery": "compose.yaml", "tasks.py");
+    assert_eq!(tasks["processes"]["flower"]["sites"], json!({"flower": {"port": 5555}}), "{tasks}");
+    assert!(tasks["processes"]["web"]["port"] == 8000 && tasks["processes"]["worker"]["once"].is_null(), "{tasks}");
+    let broker = example!("mosquitto": "compose.yaml", "mosquitto.conf");
+    assert_eq!(broker["processes"]["mosquitto"]["publicPorts"], json!([{"port": 1883}]), "{broker}");
+}
+
+#[test]
 fn own_code_keeps_its_pulled_services() {
     let text = "services: {app: {build: ., ports: ['80:80'], depends_on: [queue]}, queue: {image: rabbitmq}}";
     let want = json!({"web": {"port": 80, "hostNames": ["app"], "after": ["queue"]}, "queue": {"image": "rabbitmq"}});

@@ -18,6 +18,7 @@ mod probe;
 pub mod pull;
 #[doc(hidden)]
 pub mod relayed;
+mod roles;
 mod wildcard;
 
 use std::collections::BTreeMap;
@@ -144,12 +145,14 @@ pub fn next_steps(rendered: &Rendered) -> NextSteps {
     }
 }
 
-/// The [`next_steps`] of an installation, and what keeps projects from pulling the platform's images.
+/// The [`next_steps`] of an installation, and what keeps projects from pulling the platform's images. It also
+/// updates the Roles of existing projects.
 pub async fn checked_next_steps(cluster: &Cluster, rendered: &Rendered) -> NextSteps {
     let (config, mut next) = (configuration(rendered).unwrap_or_default(), next_steps(rendered));
     for finding in private_images::missing_logins(cluster, rendered, &config).await {
         next.lines.push(("warning", format!("{}; {}", finding.message, finding.hint.unwrap_or_default())));
     }
+    next.lines.extend(roles::renew(cluster).await.map(|why| ("warning", why)));
     next.lines.extend(private_images::relay_failure(cluster, &config).await.map(|why| (NextSteps::FAILED, why)));
     next
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use bko_apps_core::api::MariaDb;
 use bko_apps_core::project;
 use bko_base::object::Live;
-use k8s_openapi::api::core::v1::ResourceQuota;
 
 use super::context::{Context, Outcome, Reason, ask, because, no_app, unless};
 use super::lifecycle::{apply, namespace, outlast_deletion};
@@ -51,9 +51,9 @@ async fn bind(ctx: &Context) -> Outcome {
     Err(failure.hint("restore the console's permissions with `bko-install cluster init`"))
 }
 
-/// It asks about a quota, which the console may read neither in the whole cluster nor by an earlier version's Role.
+/// It asks about a MariaDB, which the console may get neither in the whole cluster nor by an earlier version's Role.
 async fn is_admitted(ctx: &Context) -> Outcome<bool> {
-    let quotas = ctx.api::<ResourceQuota>();
-    let answer = unless(403, quotas.get_metadata_opt("any"));
+    let databases = ctx.api::<MariaDb>();
+    let answer = unless(403, databases.get_metadata_opt("any"));
     Ok(ask(format!("read the contents of namespace {}", ctx.namespace), answer).await?.is_some())
 }

@@ -39,8 +39,8 @@ mod settings;
 mod sockets;
 mod stacks;
 mod streams;
-mod updates;
 mod templates;
+mod updates;
 mod views;
 mod webhook;
 

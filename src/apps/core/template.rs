@@ -49,12 +49,6 @@ pub(crate) fn expand(text: &str, value_of: &dyn Fn(&str) -> Option<String>) -> R
     if unset.is_empty() { Ok(result) } else { Err(Fault::Unset(unset)) }
 }
 
-/// The same template as the value of a container's variable, which Kubernetes expands. That syntax has no defaults, so
-/// a default stands in for its variable unless `is_set` knows that one.
-pub(crate) fn for_kubernetes(text: &str, is_set: &dyn Fn(&str) -> bool) -> String {
-    translate(&parse(text).unwrap_or_default(), is_set)
-}
-
 fn parse(text: &str) -> Result<Vec<Part<'_>>, String> {
     parse_from(text, 0, 0).map_err(|(at, why)| match text.contains('\n') {
         true => format!("line {}: {why}", text[..at].matches('\n').count() + 1),
@@ -147,15 +141,6 @@ fn write(
     Ok(())
 }
 
-fn translate(parts: &[Part<'_>], is_set: &dyn Fn(&str) -> bool) -> String {
-    let one = |part: &Part<'_>| match part {
-        Part::Text(text) => escape(text),
-        Part::Variable { name, default: Some(default) } if !is_set(name) => translate(default, is_set),
-        Part::Variable { name, .. } => format!("$({name})"),
-    };
-    parts.iter().map(one).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -193,6 +178,5 @@ mod tests {
     #[test]
     fn names_include_those_in_defaults() {
         assert_eq!(names("$${X} ${A} ${B:-${C}} ${A}"), ["A", "B", "C"]);
-        assert_eq!(for_kubernetes("$$(${A:-x}${B:-y}${C}", &|name| name == "A"), "$$($(A)y$(C)");
     }
 }

@@ -1,12 +1,12 @@
 //! What a process brings of its own into its pods: variables, files, a working folder and shared memory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, KeyToPath, PodSpec, SecretVolumeSource, Volume, VolumeMount};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
-use crate::api::{Binding, Process, ReleaseSpec};
+use crate::api::{Process, ReleaseSpec};
 use crate::validate::RELEASE;
 use crate::{command, template};
 
@@ -139,49 +139,37 @@ fn split_at_reference<'a>(word: &'a str, is_wanted: &dyn Fn(&str) -> bool) -> Op
     }
 }
 
-/// Lets Kubernetes compose the variables that are made of an add-on's, so that they lead to a rehearsal's scratch
-/// servers. The process's Secret has the real credentials.
-pub(super) fn follow_rehearsal(pod: &mut PodSpec, release: &ReleaseSpec) {
-    let bound = release.bindings.iter().flat_map(Binding::variables);
-    let replaced = BTreeSet::from_iter(bound.chain(release.default_env.from.keys().cloned()));
-    for container in &mut pod.containers {
-        let Some(process) = release.processes.get(&container.name) else { continue };
-        for variable in container.env.iter_mut().flatten() {
-            let Some(text) = process.env.get(&variable.name) else { continue };
-            if template::names(text).iter().any(|name| replaced.contains(name)) {
-                variable.value = Some(template::for_kubernetes(text, &|name| replaced.contains(name)));
-                variable.value_from = None;
-            }
-        }
-    }
-}
-
-/// Lets a pod that has a file with `expand` mount its files from `secret`, since the process's Secret has the real
-/// credentials. Returns what `secret` must hold, which is nothing for any other pod. `stored` looks into the
-/// rehearsal's environment.
+/// Lets a rehearsal's pod take its own variables and files from `secret`, since the process's Secret has the real
+/// credentials. Returns what `secret` must hold, which is nothing if the process has no templates. `stored` looks into
+/// the rehearsal's environment.
 ///
 /// # Errors
-/// The path of a file that cannot be expanded.
-pub fn expand_files(
+/// The name of a variable, or the path of a file, that cannot be expanded.
+pub fn expand_settings(
     pod: &mut PodSpec,
     release: &ReleaseSpec,
     secret: &str,
     stored: &dyn Fn(&str) -> Option<String>,
 ) -> Result<BTreeMap<String, String>, String> {
     let mut contents = BTreeMap::new();
-    let process = pod.containers.first().and_then(|container| release.processes.get(&container.name));
-    let process = process.filter(|process| process.files.iter().any(|file| file.expand));
-    let volume = pod.volumes.iter_mut().flatten().find(|volume| volume.name == FILES);
-    let Some((process, source)) = process.zip(volume.and_then(|volume| volume.secret.as_mut())) else {
+    let Some(container) = pod.containers.first_mut() else { return Ok(contents) };
+    let entries = release.processes.get(&container.name).map(secret_entries).unwrap_or_default();
+    if !entries.iter().any(|entry| entry.is_template) {
         return Ok(contents);
-    };
-    source.secret_name = Some(secret.into());
-    for (index, file) in process.files.iter().enumerate() {
-        let text = match file.expand {
-            true => template::expand(&file.content, &|name| app_variable(release, stored, name)).ok(),
-            false => Some(file.content.clone()),
+    }
+    for entry in entries {
+        let text = match entry.is_template {
+            true => template::expand(entry.text, &|name| app_variable(release, stored, name)).ok(),
+            false => Some(entry.text.to_owned()),
         };
-        contents.insert(file_key(index), text.ok_or_else(|| file.path.clone())?);
+        for variable in container.env.iter_mut().flatten().filter(|it| entry.is_variable && it.name == entry.name) {
+            *variable = parts::secret_variable(entry.name, secret, &entry.key);
+        }
+        contents.insert(entry.key, text.ok_or_else(|| entry.name.to_owned())?);
+    }
+    let files = pod.volumes.iter_mut().flatten().find(|volume| volume.name == FILES);
+    if let Some(source) = files.and_then(|volume| volume.secret.as_mut()) {
+        source.secret_name = Some(secret.into());
     }
     Ok(contents)
 }
@@ -205,15 +193,16 @@ mod tests {
 
     #[test]
     fn a_rehearsal_gets_no_credentials_from_the_secret_of_a_process() {
-        let env = json!({"env": {"DB": "${DATABASE_URL}?ssl=${SSL:-off}", "KEY": "${KEY}"}});
+        let env = json!({"env": {"DB": "${DATABASE_URL}?key=${KEY}&ssl=${SSL:-off}", "USER": "app"}});
         let process: Process = bko_base::json::from_value(&env).unwrap();
         let mut pod: PodSpec = bko_base::json::from_value(&json!({"containers": [{"name": "web"}]})).unwrap();
         apply(&mut pod, &process, "own");
-        let bindings = vec![Binding { kind: "Postgres".into(), name: "db".into(), prefix: None }];
-        let processes = [("web".to_owned(), process)].into();
-        follow_rehearsal(&mut pod, &ReleaseSpec { bindings, processes, ..ReleaseSpec::default() });
-        let want =
-            [parts::variable("DB", "$(DATABASE_URL)?ssl=off"), parts::secret_variable("KEY", "own", "variable-1")];
+        let release = ReleaseSpec { processes: [("web".to_owned(), process)].into(), ..ReleaseSpec::default() };
+        let stored = |name: &str| ["DATABASE_URL", "KEY"].contains(&name).then(|| name.to_lowercase());
+        let contents = expand_settings(&mut pod, &release, "scratch", &stored).unwrap();
+        assert_eq!(contents, [("variable-0".to_owned(), "database_url?key=key&ssl=off".to_owned())].into());
+        let want = [parts::secret_variable("DB", "scratch", "variable-0"), parts::variable("USER", "app")];
         assert_eq!(pod.containers[0].env, Some(want.to_vec()));
+        assert_eq!(expand_settings(&mut pod, &release, "scratch", &|_| None), Err("DB".to_owned()));
     }
 }

@@ -3,10 +3,10 @@
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use super::awaited;
 #[doc(hidden)]
-pub use super::own_settings::expand_files;
+pub use super::own_settings::expand_settings;
 use super::process::{self, Pace};
-use super::{awaited, own_settings};
 use crate::api::{App, Process, Release, ReleaseSpec};
 use crate::config::Config;
 use crate::validate::RELEASE;
@@ -56,6 +56,5 @@ pub fn detach(pod: &mut PodSpec, release: &Release, config: &Config) -> bool {
             volume.empty_dir = Some(EmptyDirVolumeSource::default());
         }
     }
-    own_settings::follow_rehearsal(pod, &release.spec);
     awaited::place(pod, release, config)
 }

@@ -4,7 +4,7 @@
 //! files that point to the scratch servers, and an init container that verifies its isolation. IO: none.
 
 use bko_apps_core::api::RehearsalStep;
-use bko_apps_core::render::rehearsal::{detach, expand_files};
+use bko_apps_core::render::rehearsal::{detach, expand_settings};
 use bko_workload::parts::{strings, variable};
 use k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVar, PodSpec, SecretEnvSource};
 
@@ -21,21 +21,26 @@ pub(super) fn ensure_variables(planner: &mut Planner<'_>, which: RehearsedReleas
     Ok(())
 }
 
-/// Gives the pod of the Job called `part` files that are expanded with the same values as its variables.
-fn ensure_files(planner: &mut Planner<'_>, part: &str, which: RehearsedRelease<'_>, pod: &mut PodSpec) -> StepResult {
-    let (release, part) = (&which.release.spec, format!("files-{part}"));
+/// Gives the pod of the Job called `part` variables and files of its own that lead to the scratch servers.
+fn ensure_own_settings(
+    planner: &mut Planner<'_>,
+    part: &str,
+    which: RehearsedRelease<'_>,
+    pod: &mut PodSpec,
+) -> StepResult {
+    let (release, part) = (&which.release.spec, format!("own-{part}"));
     let replaced = servers::variables(planner, which.release)?;
     let real = planner.observed.project.secret(&release.env_secret).and_then(|secret| secret.data.as_ref());
     let stored = |name: &str| match replaced.get(name) {
         Some(value) => Some(value.clone()),
         None => Some(String::from_utf8_lossy(&real?.get(name)?.0).into_owned()),
     };
-    let files = expand_files(pod, release, &planner.name(&part), &stored).map_err(|path| {
+    let contents = expand_settings(pod, release, &planner.name(&part), &stored).map_err(|name| {
         let why = "it needs a config var that is not set, or is larger than 1 MiB";
-        fail("InvalidSpec", &format!("the file {path} of the {} release cannot be expanded: {why}", which.name()), None)
+        fail("InvalidSpec", &format!("{name} of the {} release cannot be expanded: {why}", which.name()), None)
     })?;
-    if !files.is_empty() {
-        planner.ensure_secret(&part, files);
+    if !contents.is_empty() {
+        planner.ensure_secret(&part, contents);
     }
     Ok(())
 }
@@ -55,7 +60,7 @@ pub(super) fn start(
              app's image",
         ));
     }
-    ensure_files(planner, part, which, &mut pod)?;
+    ensure_own_settings(planner, part, which, &mut pod)?;
     pod.active_deadline_seconds = None;
     pod.containers.iter_mut().for_each(|container| container.lifecycle = None);
     let Some(app) = pod.containers.first_mut() else {

@@ -234,7 +234,7 @@ fn files_get_the_same_values_as_the_variables() {
     world.findings = Some(json!({"millis": 1234}));
     world.end("r3-command", 0);
     let url: String = read(&world.get("Secret", "r3-new")["stringData"]["DATABASE_URL"]);
-    for (pod, secret) in [("r3-command", "r3-files-command"), ("r3-new-web", "r3-files-new-web")] {
+    for (pod, secret) in [("r3-command", "r3-own-command"), ("r3-new-web", "r3-own-new-web")] {
         let want = json!({"file-0": format!("{url} {url}?ssl key"), "file-1": "${KEY}"});
         assert_eq!(world.get("Secret", secret)["stringData"], want);
         let volumes = world.get("Pod", pod)["spec"]["volumes"].as_array().unwrap();

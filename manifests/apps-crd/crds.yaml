@@ -53,7 +53,7 @@ spec:
                     description: "An add-on that an app uses."
                     properties:
                       kind:
-                        description: "`Postgres`, `Redis` or `ObjectBucket`."
+                        description: "`Postgres`, `MariaDB`, `Redis` or `ObjectBucket`."
                         type: "string"
                       name:
                         description: "Its name."
@@ -136,15 +136,42 @@ spec:
                       description:
                         description: "What it is for, to whoever has to set it."
                         type: "string"
+                      format:
+                        description: "The kind of random text that a generated config var gets."
+                        enum:
+                          - "hex"
+                          - "alphanumeric"
+                          - "lowercase"
+                          - "symbols"
+                          - "base64"
+                          - "uuid"
+                        type: "string"
                       from:
                         description: "Its value while it is not set: a text in which `${NAME}` is another variable, and `$$` is `$`."
                         type: "string"
                       generate:
-                        description: "Whether it becomes a config var of 64 random hex digits when it is not set."
+                        description: "Whether it becomes a random config var when it is not set."
                         type: "boolean"
+                      length:
+                        description: "With `generate`: its length, from 1 to 512. Default: 64."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
                       required:
                         description: "Whether nothing is released until it is set."
                         type: "boolean"
+                      token:
+                        description: "With `generate`: a signed token instead of random text."
+                        properties:
+                          claims:
+                            description: "Its claims, as a JSON object. `iat`, and an `exp` of 100 years later, are added unless they are given."
+                            type: "string"
+                          signedWith:
+                            description: "The config var whose value signs it."
+                            type: "string"
+                        required:
+                          - "signedWith"
+                        type: "object"
                     type: "object"
                   description: "The config vars that the app needs, by name. Their values are not here."
                   type: "object"
@@ -267,6 +294,11 @@ spec:
                   additionalProperties:
                     description: "One process type."
                     properties:
+                      after:
+                        description: "Process types that must be ready, or have finished if they run `once`, before it starts."
+                        items:
+                          type: "string"
+                        type: "array"
                       args:
                         description: "Its arguments."
                         items:
@@ -300,6 +332,33 @@ spec:
                         description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
                         items:
                           type: "string"
+                        type: "array"
+                      env:
+                        additionalProperties:
+                          type: "string"
+                        description: "Its own variables. `${NAME}` and `${NAME:-default}` are variables of the app, and `$$` is `$`."
+                        type: "object"
+                      files:
+                        description: "Files that it finds in its instances."
+                        items:
+                          description: "A file that appears in the instances of a process."
+                          properties:
+                            content:
+                              default: ""
+                              description: "Its text."
+                              type: "string"
+                            executable:
+                              description: "Whether it can be run as a program."
+                              type: "boolean"
+                            expand:
+                              description: "Whether `${NAME}` in the text is replaced by that variable of the app, as in the process's `env`."
+                              type: "boolean"
+                            path:
+                              description: "Where it appears."
+                              type: "string"
+                          required:
+                            - "path"
+                          type: "object"
                         type: "array"
                       healthCheck:
                         description: "The health check. Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port."
@@ -338,6 +397,17 @@ spec:
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
                         type: "object"
+                      hostNames:
+                        description: "Further host names by which the project's other processes reach it."
+                        items:
+                          type: "string"
+                        type: "array"
+                      image:
+                        description: "An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes."
+                        type: "string"
+                      once:
+                        description: "Whether it runs to its end once, and again whenever it changes, instead of always."
+                        type: "boolean"
                       port:
                         description: "The port that it listens on, given as `PORT`; it gets a Service. Default: for `web` the image's, or 8080."
                         format: "int32"
@@ -350,6 +420,33 @@ spec:
                           - "http"
                           - "h2c"
                         type: "string"
+                      publicPorts:
+                        description: "Its public TCP and UDP ports. Each needs an administrator's grant."
+                        items:
+                          description: "A TCP or UDP port that is reachable from outside once an administrator has granted it."
+                          properties:
+                            port:
+                              description: "The number that clients connect to."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            target:
+                              description: "The number that the process listens on. Default: the same."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            transport:
+                              description: "Default: `tcp`."
+                              enum:
+                                - "tcp"
+                                - "udp"
+                              type: "string"
+                          required:
+                            - "port"
+                          type: "object"
+                        type: "array"
                       replicas:
                         description: "Its instances. Default: 1, and 0 for a type such as `console`."
                         format: "int32"
@@ -377,6 +474,40 @@ spec:
                       schedule:
                         description: "Runs it as a cron job by this expression instead of always. Not for `web` or `release`."
                         type: "string"
+                      sharedMemory:
+                        description: "The size of `/dev/shm`, such as `256Mi`. It counts toward the memory of an instance. Default: `64Mi`."
+                        type: "string"
+                      sites:
+                        additionalProperties:
+                          description: "A further public host of an app, which leads to one port of a process."
+                          properties:
+                            access:
+                              description: "Who may open an app."
+                              enum:
+                                - "public"
+                                - "authenticated"
+                                - "identified"
+                              type: "string"
+                            domains:
+                              description: "Custom domains that lead to it too."
+                              items:
+                                type: "string"
+                              type: "array"
+                            port:
+                              description: "The port that requests go to. Default: the process's `port`."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            protocol:
+                              description: "What a process speaks on its port."
+                              enum:
+                                - "http"
+                                - "h2c"
+                              type: "string"
+                          type: "object"
+                        description: "Its public hosts by name, beside the app's own host, which leads to `web`."
+                        type: "object"
                       size:
                         description: "A size of the installation's `apps.sizes`. Default: `apps.defaultSize`."
                         type: "string"
@@ -401,26 +532,41 @@ spec:
                         description: "How long a run of `schedule` may take with the pull of its image, from `1s` to `168h`. Default: `1h`."
                         pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                         type: "string"
+                      user:
+                        description: "As whom it runs: `root`, `UID`, `UID:GID` or a name that its image knows. Default: the image's user."
+                        type: "string"
                       volumes:
                         description: "Volumes that it mounts. With a `ReadWriteOnce` one it has one instance, which stops before the next starts."
                         items:
                           description: "A Volume in a process."
                           properties:
+                            fill:
+                              description: "Whether an empty volume first gets the files that the image has at `path`. Default: `true` with an own `image`."
+                              type: "boolean"
                             name:
                               description: "The Volume."
                               type: "string"
                             path:
                               description: "Where it appears."
                               type: "string"
+                            readOnly:
+                              description: "Whether the process cannot write to it."
+                              type: "boolean"
+                            subPath:
+                              description: "A folder of the volume that appears there instead of the whole volume."
+                              type: "string"
                           required:
                             - "name"
                             - "path"
                           type: "object"
                         type: "array"
+                      workingDir:
+                        description: "The folder that it starts in. Default: the image's."
+                        type: "string"
                     type: "object"
                   description: "Settings by process type. `release` runs once before each rollout."
                   type: "object"
-                  maxProperties: 32
+                  maxProperties: 64
                 rehearsal:
                   description: "When a release is tried on copies of its databases first. A change makes no release."
                   properties:
@@ -604,6 +750,9 @@ spec:
                       size:
                         description: "Its size, such as `5Gi`."
                         type: "string"
+                      stopForBackup:
+                        description: "Whether the processes that write to it stop while a backup reads it, as a database needs it."
+                        type: "boolean"
                       storageClass:
                         description: "Its StorageClass. Default: the cluster's."
                         type: "string"
@@ -792,7 +941,7 @@ spec:
                     - "request"
                   type: "object"
                 epoch:
-                  description: "Rises with each change of `targetRelease`. A workload is never written by a lower one."
+                  description: "Rises with each change of `targetRelease`, and with each `prestart`. A workload is never written by a lower one."
                   format: "int64"
                   minimum: 0
                   type: "integer"
@@ -1058,6 +1207,158 @@ spec:
                 observedRequest:
                   description: "The annotation `shpyrd.io/request` that it describes."
                   type: "string"
+                pendingImages:
+                  description: "What the images of processes were resolved to, until the next release has them."
+                  items:
+                    description: "An image reference and what it named."
+                    properties:
+                      basis:
+                        description: "A hash of the request."
+                        type: "string"
+                      image:
+                        description: "The image."
+                        properties:
+                          architectures:
+                            description: "What it runs on."
+                            items:
+                              type: "string"
+                            type: "array"
+                          config:
+                            description: "What else it says about running it. Without this, its commands run as they stand."
+                            properties:
+                              buildpacks:
+                                description: "Whether buildpacks made it."
+                                type: "boolean"
+                              cmd:
+                                description: "Its `CMD`."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              defaultProcess:
+                                description: "The one that they mark as the default."
+                                type: "string"
+                              entrypoint:
+                                description: "Its `ENTRYPOINT`."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              exposed:
+                                description: "The TCP ports of `EXPOSE`, the lowest first."
+                                items:
+                                  format: "int32"
+                                  type: "integer"
+                                type: "array"
+                              gid:
+                                description: "That of its group."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              healthCheck:
+                                description: "Its `HEALTHCHECK`."
+                                properties:
+                                  command:
+                                    description: "A command that exits with 0."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                  disabled:
+                                    description: "Whether there is no check."
+                                    type: "boolean"
+                                  gracePeriod:
+                                    description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                  host:
+                                    description: "The host that `path` is asked for, with the headers that the edge sends. Default: for `web` the app's own."
+                                    type: "string"
+                                  interval:
+                                    description: "The time between two checks. Default: `10s`."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                  path:
+                                    description: "A path that is requested with `GET` on its port."
+                                    type: "string"
+                                  shutdownDelay:
+                                    description: "How long an instance with a port serves on before SIGTERM. Default: `5s`."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                  tcp:
+                                    description: "Whether the check is a TCP connection to its port."
+                                    type: "boolean"
+                                  timeout:
+                                    description: "How long a check may take. Default: `5s`."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                type: "object"
+                              home:
+                                description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
+                                type: "string"
+                              offered:
+                                description: "The process types that buildpacks offer, and that no Procfile names."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              port:
+                                description: "Its `ENV PORT`."
+                                format: "int32"
+                                type: "integer"
+                              setsForwardedAllowIps:
+                                description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                                type: "boolean"
+                              uid:
+                                description: "The number of its `USER`, if it has one that is known."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              volumes:
+                                description: "The folders of `VOLUME`, without those for temporary files."
+                                items:
+                                  type: "string"
+                                type: "array"
+                            type: "object"
+                          declared:
+                            description: "How its source closes the app, if it does."
+                            properties:
+                              access:
+                                description: "Who may open an app."
+                                enum:
+                                  - "public"
+                                  - "authenticated"
+                                  - "identified"
+                                type: "string"
+                              exposure:
+                                description: "From where an app is reached."
+                                enum:
+                                  - "external"
+                                  - "internal"
+                                type: "string"
+                              file:
+                                description: "Its path in the source."
+                                type: "string"
+                            required:
+                              - "file"
+                            type: "object"
+                          processes:
+                            additionalProperties:
+                              items:
+                                type: "string"
+                              type: "array"
+                            description: "Process types and their commands. An empty command is the image's own."
+                            type: "object"
+                          reference:
+                            description: "Its name and digest."
+                            type: "string"
+                          user:
+                            description: "Its `USER`."
+                            type: "string"
+                        required:
+                          - "reference"
+                        type: "object"
+                    required:
+                      - "basis"
+                      - "image"
+                    type: "object"
+                  type: "array"
                 phase:
                   description: "An App in one word."
                   enum:
@@ -1069,6 +1370,44 @@ spec:
                     - "Sleeping"
                     - "Failed"
                   type: "string"
+                ports:
+                  description: "Its public TCP and UDP ports."
+                  items:
+                    description: "What became of a public port."
+                    properties:
+                      address:
+                        description: "Where clients connect. Absent while it is not open."
+                        type: "string"
+                      message:
+                        description: "Why it is not open, and what to do."
+                        type: "string"
+                      port:
+                        description: "The port, such as `1883` or `53/udp`."
+                        type: "string"
+                      process:
+                        description: "The process type that it leads to."
+                        type: "string"
+                    required:
+                      - "port"
+                      - "process"
+                    type: "object"
+                  type: "array"
+                prestart:
+                  description: "The next release of a stack, while the services that its release command needs are made of it already."
+                  properties:
+                    release:
+                      description: "Their release."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    since:
+                      description: "When they began to start."
+                      format: "date-time"
+                      type: "string"
+                  required:
+                    - "release"
+                    - "since"
+                  type: "object"
                 previews:
                   description: "Its previews, and the pull requests that have none."
                   properties:
@@ -1284,6 +1623,11 @@ spec:
                         description: "How many of `targetRelease` are ready."
                         format: "int32"
                         type: "integer"
+                      waitingFor:
+                        description: "The process types that must be ready or have finished before it starts."
+                        items:
+                          type: "string"
+                        type: "array"
                     type: "object"
                   description: "By process type."
                   type: "object"
@@ -1348,6 +1692,28 @@ spec:
                   description: "When `targetRelease` began to roll. Absent when it is live, or held."
                   format: "date-time"
                   type: "string"
+                sites:
+                  additionalProperties:
+                    description: "What became of a site."
+                    properties:
+                      access:
+                        description: "Who may open it."
+                        enum:
+                          - "public"
+                          - "authenticated"
+                          - "identified"
+                        type: "string"
+                      message:
+                        description: "Why it has no route, or lacks one of its hosts."
+                        type: "string"
+                      url:
+                        description: "Where it is reached. Absent while it has no route."
+                        type: "string"
+                    required:
+                      - "access"
+                    type: "object"
+                  description: "Its sites, by name."
+                  type: "object"
                 startedJob:
                   description: "The UID of the one Job that may run that command."
                   type: "string"
@@ -2102,6 +2468,9 @@ spec:
                     image:
                       description: "The request for an image, and its answer."
                       type: "string"
+                    pins:
+                      description: "The annotation `shpyrd.io/pinned-images`."
+                      type: "string"
                     processes:
                       description: "The process types."
                       type: "string"
@@ -2123,7 +2492,7 @@ spec:
                     description: "An add-on that an app uses."
                     properties:
                       kind:
-                        description: "`Postgres`, `Redis` or `ObjectBucket`."
+                        description: "`Postgres`, `MariaDB`, `Redis` or `ObjectBucket`."
                         type: "string"
                       name:
                         description: "Its name."
@@ -2327,6 +2696,11 @@ spec:
                   additionalProperties:
                     description: "One process type."
                     properties:
+                      after:
+                        description: "Process types that must be ready, or have finished if they run `once`, before it starts."
+                        items:
+                          type: "string"
+                        type: "array"
                       args:
                         description: "Its arguments."
                         items:
@@ -2360,6 +2734,33 @@ spec:
                         description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
                         items:
                           type: "string"
+                        type: "array"
+                      env:
+                        additionalProperties:
+                          type: "string"
+                        description: "Its own variables. `${NAME}` and `${NAME:-default}` are variables of the app, and `$$` is `$`."
+                        type: "object"
+                      files:
+                        description: "Files that it finds in its instances."
+                        items:
+                          description: "A file that appears in the instances of a process."
+                          properties:
+                            content:
+                              default: ""
+                              description: "Its text."
+                              type: "string"
+                            executable:
+                              description: "Whether it can be run as a program."
+                              type: "boolean"
+                            expand:
+                              description: "Whether `${NAME}` in the text is replaced by that variable of the app, as in the process's `env`."
+                              type: "boolean"
+                            path:
+                              description: "Where it appears."
+                              type: "string"
+                          required:
+                            - "path"
+                          type: "object"
                         type: "array"
                       healthCheck:
                         description: "The health check. Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port."
@@ -2398,6 +2799,17 @@ spec:
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
                         type: "object"
+                      hostNames:
+                        description: "Further host names by which the project's other processes reach it."
+                        items:
+                          type: "string"
+                        type: "array"
+                      image:
+                        description: "An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes."
+                        type: "string"
+                      once:
+                        description: "Whether it runs to its end once, and again whenever it changes, instead of always."
+                        type: "boolean"
                       port:
                         description: "The port that it listens on, given as `PORT`; it gets a Service. Default: for `web` the image's, or 8080."
                         format: "int32"
@@ -2410,6 +2822,33 @@ spec:
                           - "http"
                           - "h2c"
                         type: "string"
+                      publicPorts:
+                        description: "Its public TCP and UDP ports. Each needs an administrator's grant."
+                        items:
+                          description: "A TCP or UDP port that is reachable from outside once an administrator has granted it."
+                          properties:
+                            port:
+                              description: "The number that clients connect to."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            target:
+                              description: "The number that the process listens on. Default: the same."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            transport:
+                              description: "Default: `tcp`."
+                              enum:
+                                - "tcp"
+                                - "udp"
+                              type: "string"
+                          required:
+                            - "port"
+                          type: "object"
+                        type: "array"
                       replicas:
                         description: "Its instances. Default: 1, and 0 for a type such as `console`."
                         format: "int32"
@@ -2433,6 +2872,40 @@ spec:
                       schedule:
                         description: "Runs it as a cron job by this expression instead of always. Not for `web` or `release`."
                         type: "string"
+                      sharedMemory:
+                        description: "The size of `/dev/shm`, such as `256Mi`. It counts toward the memory of an instance. Default: `64Mi`."
+                        type: "string"
+                      sites:
+                        additionalProperties:
+                          description: "A further public host of an app, which leads to one port of a process."
+                          properties:
+                            access:
+                              description: "Who may open an app."
+                              enum:
+                                - "public"
+                                - "authenticated"
+                                - "identified"
+                              type: "string"
+                            domains:
+                              description: "Custom domains that lead to it too."
+                              items:
+                                type: "string"
+                              type: "array"
+                            port:
+                              description: "The port that requests go to. Default: the process's `port`."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            protocol:
+                              description: "What a process speaks on its port."
+                              enum:
+                                - "http"
+                                - "h2c"
+                              type: "string"
+                          type: "object"
+                        description: "Its public hosts by name, beside the app's own host, which leads to `web`."
+                        type: "object"
                       size:
                         description: "A size of the installation's `apps.sizes`. Default: `apps.defaultSize`."
                         type: "string"
@@ -2457,22 +2930,37 @@ spec:
                         description: "How long a run of `schedule` may take with the pull of its image, from `1s` to `168h`. Default: `1h`."
                         pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                         type: "string"
+                      user:
+                        description: "As whom it runs: `root`, `UID`, `UID:GID` or a name that its image knows. Default: the image's user."
+                        type: "string"
                       volumes:
                         description: "Volumes that it mounts. With a `ReadWriteOnce` one it has one instance, which stops before the next starts."
                         items:
                           description: "A Volume in a process."
                           properties:
+                            fill:
+                              description: "Whether an empty volume first gets the files that the image has at `path`. Default: `true` with an own `image`."
+                              type: "boolean"
                             name:
                               description: "The Volume."
                               type: "string"
                             path:
                               description: "Where it appears."
                               type: "string"
+                            readOnly:
+                              description: "Whether the process cannot write to it."
+                              type: "boolean"
+                            subPath:
+                              description: "A folder of the volume that appears there instead of the whole volume."
+                              type: "string"
                           required:
                             - "name"
                             - "path"
                           type: "object"
                         type: "array"
+                      workingDir:
+                        description: "The folder that it starts in. Default: the image's."
+                        type: "string"
                     type: "object"
                   description: "All process types, with commands, ports and resources resolved. `replicas` is only a default."
                   type: "object"
@@ -2490,6 +2978,192 @@ spec:
                     - "rollback"
                     - "adopt"
                   type: "string"
+                resolved:
+                  additionalProperties:
+                    description: "What a release has resolved for a process that has its own image, variables, user or files."
+                    properties:
+                      pinned:
+                        description: "Its own image. Without one, it runs the app's."
+                        properties:
+                          image:
+                            description: "The image, by digest. The process's `image` has the name that it was resolved from."
+                            properties:
+                              architectures:
+                                description: "What it runs on."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              config:
+                                description: "What else it says about running it. Without this, its commands run as they stand."
+                                properties:
+                                  buildpacks:
+                                    description: "Whether buildpacks made it."
+                                    type: "boolean"
+                                  cmd:
+                                    description: "Its `CMD`."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                  defaultProcess:
+                                    description: "The one that they mark as the default."
+                                    type: "string"
+                                  entrypoint:
+                                    description: "Its `ENTRYPOINT`."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                  exposed:
+                                    description: "The TCP ports of `EXPOSE`, the lowest first."
+                                    items:
+                                      format: "int32"
+                                      type: "integer"
+                                    type: "array"
+                                  gid:
+                                    description: "That of its group."
+                                    format: "int64"
+                                    minimum: 0
+                                    type: "integer"
+                                  healthCheck:
+                                    description: "Its `HEALTHCHECK`."
+                                    properties:
+                                      command:
+                                        description: "A command that exits with 0."
+                                        items:
+                                          type: "string"
+                                        type: "array"
+                                      disabled:
+                                        description: "Whether there is no check."
+                                        type: "boolean"
+                                      gracePeriod:
+                                        description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                        type: "string"
+                                      host:
+                                        description: "The host that `path` is asked for, with the headers that the edge sends. Default: for `web` the app's own."
+                                        type: "string"
+                                      interval:
+                                        description: "The time between two checks. Default: `10s`."
+                                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                        type: "string"
+                                      path:
+                                        description: "A path that is requested with `GET` on its port."
+                                        type: "string"
+                                      shutdownDelay:
+                                        description: "How long an instance with a port serves on before SIGTERM. Default: `5s`."
+                                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                        type: "string"
+                                      tcp:
+                                        description: "Whether the check is a TCP connection to its port."
+                                        type: "boolean"
+                                      timeout:
+                                        description: "How long a check may take. Default: `5s`."
+                                        pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                        type: "string"
+                                    type: "object"
+                                  home:
+                                    description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
+                                    type: "string"
+                                  offered:
+                                    description: "The process types that buildpacks offer, and that no Procfile names."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                  port:
+                                    description: "Its `ENV PORT`."
+                                    format: "int32"
+                                    type: "integer"
+                                  setsForwardedAllowIps:
+                                    description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                                    type: "boolean"
+                                  uid:
+                                    description: "The number of its `USER`, if it has one that is known."
+                                    format: "int64"
+                                    minimum: 0
+                                    type: "integer"
+                                  volumes:
+                                    description: "The folders of `VOLUME`, without those for temporary files."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                type: "object"
+                              declared:
+                                description: "How its source closes the app, if it does."
+                                properties:
+                                  access:
+                                    description: "Who may open an app."
+                                    enum:
+                                      - "public"
+                                      - "authenticated"
+                                      - "identified"
+                                    type: "string"
+                                  exposure:
+                                    description: "From where an app is reached."
+                                    enum:
+                                      - "external"
+                                      - "internal"
+                                    type: "string"
+                                  file:
+                                    description: "Its path in the source."
+                                    type: "string"
+                                required:
+                                  - "file"
+                                type: "object"
+                              processes:
+                                additionalProperties:
+                                  items:
+                                    type: "string"
+                                  type: "array"
+                                description: "Process types and their commands. An empty command is the image's own."
+                                type: "object"
+                              reference:
+                                description: "Its name and digest."
+                                type: "string"
+                              user:
+                                description: "Its `USER`."
+                                type: "string"
+                            required:
+                              - "reference"
+                            type: "object"
+                          pullSecret:
+                            description: "The Secret that pulls it from another registry."
+                            type: "string"
+                        required:
+                          - "image"
+                        type: "object"
+                      runAs:
+                        description: "As whom it runs, if that is not decided by the release's `runAs`."
+                        properties:
+                          allowed:
+                            description: "Whether an administrator has allowed root, which may then own files and become another user."
+                            type: "boolean"
+                          emptyHome:
+                            description: "Whether an empty folder is mounted there."
+                            type: "boolean"
+                          gid:
+                            description: "The group. Default: the user's in the image."
+                            format: "int64"
+                            minimum: 0
+                            type: "integer"
+                          home:
+                            description: "Given as `HOME`."
+                            type: "string"
+                          uid:
+                            description: "The user. 0 is root."
+                            format: "int64"
+                            minimum: 0
+                            type: "integer"
+                          userNamespace:
+                            description: "Whether root is that of a user namespace, and not the node's."
+                            type: "boolean"
+                        required:
+                          - "uid"
+                        type: "object"
+                      secret:
+                        description: "The Secret with its variables and files. Its name changes only when its content does."
+                        type: "string"
+                    type: "object"
+                  description: "What is resolved for the process types that have their own image, variables, user or files."
+                  type: "object"
                 revision:
                   description: "The revision of its source."
                   type: "string"
@@ -2632,7 +3306,10 @@ spec:
                         description: "The dump that holds it. Without one, the database's log does."
                         type: "string"
                       database:
-                        description: "The Postgres."
+                        description: "The name of the database."
+                        type: "string"
+                      kind:
+                        description: "Its kind. Default: `Postgres`."
                         type: "string"
                       missing:
                         description: "Why it has none."
@@ -2714,6 +3391,9 @@ spec:
                         image:
                           description: "The request for an image, and its answer."
                           type: "string"
+                        pins:
+                          description: "The annotation `shpyrd.io/pinned-images`."
+                          type: "string"
                         processes:
                           description: "The process types."
                           type: "string"
@@ -2735,7 +3415,7 @@ spec:
                         description: "An add-on that an app uses."
                         properties:
                           kind:
-                            description: "`Postgres`, `Redis` or `ObjectBucket`."
+                            description: "`Postgres`, `MariaDB`, `Redis` or `ObjectBucket`."
                             type: "string"
                           name:
                             description: "Its name."
@@ -2939,6 +3619,11 @@ spec:
                       additionalProperties:
                         description: "One process type."
                         properties:
+                          after:
+                            description: "Process types that must be ready, or have finished if they run `once`, before it starts."
+                            items:
+                              type: "string"
+                            type: "array"
                           args:
                             description: "Its arguments."
                             items:
@@ -2972,6 +3657,33 @@ spec:
                             description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
                             items:
                               type: "string"
+                            type: "array"
+                          env:
+                            additionalProperties:
+                              type: "string"
+                            description: "Its own variables. `${NAME}` and `${NAME:-default}` are variables of the app, and `$$` is `$`."
+                            type: "object"
+                          files:
+                            description: "Files that it finds in its instances."
+                            items:
+                              description: "A file that appears in the instances of a process."
+                              properties:
+                                content:
+                                  default: ""
+                                  description: "Its text."
+                                  type: "string"
+                                executable:
+                                  description: "Whether it can be run as a program."
+                                  type: "boolean"
+                                expand:
+                                  description: "Whether `${NAME}` in the text is replaced by that variable of the app, as in the process's `env`."
+                                  type: "boolean"
+                                path:
+                                  description: "Where it appears."
+                                  type: "string"
+                              required:
+                                - "path"
+                              type: "object"
                             type: "array"
                           healthCheck:
                             description: "The health check. Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port."
@@ -3010,6 +3722,17 @@ spec:
                                 pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                                 type: "string"
                             type: "object"
+                          hostNames:
+                            description: "Further host names by which the project's other processes reach it."
+                            items:
+                              type: "string"
+                            type: "array"
+                          image:
+                            description: "An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes."
+                            type: "string"
+                          once:
+                            description: "Whether it runs to its end once, and again whenever it changes, instead of always."
+                            type: "boolean"
                           port:
                             description: "The port that it listens on, given as `PORT`; it gets a Service. Default: for `web` the image's, or 8080."
                             format: "int32"
@@ -3022,6 +3745,33 @@ spec:
                               - "http"
                               - "h2c"
                             type: "string"
+                          publicPorts:
+                            description: "Its public TCP and UDP ports. Each needs an administrator's grant."
+                            items:
+                              description: "A TCP or UDP port that is reachable from outside once an administrator has granted it."
+                              properties:
+                                port:
+                                  description: "The number that clients connect to."
+                                  format: "int32"
+                                  maximum: 65535
+                                  minimum: 1
+                                  type: "integer"
+                                target:
+                                  description: "The number that the process listens on. Default: the same."
+                                  format: "int32"
+                                  maximum: 65535
+                                  minimum: 1
+                                  type: "integer"
+                                transport:
+                                  description: "Default: `tcp`."
+                                  enum:
+                                    - "tcp"
+                                    - "udp"
+                                  type: "string"
+                              required:
+                                - "port"
+                              type: "object"
+                            type: "array"
                           replicas:
                             description: "Its instances. Default: 1, and 0 for a type such as `console`."
                             format: "int32"
@@ -3045,6 +3795,40 @@ spec:
                           schedule:
                             description: "Runs it as a cron job by this expression instead of always. Not for `web` or `release`."
                             type: "string"
+                          sharedMemory:
+                            description: "The size of `/dev/shm`, such as `256Mi`. It counts toward the memory of an instance. Default: `64Mi`."
+                            type: "string"
+                          sites:
+                            additionalProperties:
+                              description: "A further public host of an app, which leads to one port of a process."
+                              properties:
+                                access:
+                                  description: "Who may open an app."
+                                  enum:
+                                    - "public"
+                                    - "authenticated"
+                                    - "identified"
+                                  type: "string"
+                                domains:
+                                  description: "Custom domains that lead to it too."
+                                  items:
+                                    type: "string"
+                                  type: "array"
+                                port:
+                                  description: "The port that requests go to. Default: the process's `port`."
+                                  format: "int32"
+                                  maximum: 65535
+                                  minimum: 1
+                                  type: "integer"
+                                protocol:
+                                  description: "What a process speaks on its port."
+                                  enum:
+                                    - "http"
+                                    - "h2c"
+                                  type: "string"
+                              type: "object"
+                            description: "Its public hosts by name, beside the app's own host, which leads to `web`."
+                            type: "object"
                           size:
                             description: "A size of the installation's `apps.sizes`. Default: `apps.defaultSize`."
                             type: "string"
@@ -3069,22 +3853,37 @@ spec:
                             description: "How long a run of `schedule` may take with the pull of its image, from `1s` to `168h`. Default: `1h`."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
+                          user:
+                            description: "As whom it runs: `root`, `UID`, `UID:GID` or a name that its image knows. Default: the image's user."
+                            type: "string"
                           volumes:
                             description: "Volumes that it mounts. With a `ReadWriteOnce` one it has one instance, which stops before the next starts."
                             items:
                               description: "A Volume in a process."
                               properties:
+                                fill:
+                                  description: "Whether an empty volume first gets the files that the image has at `path`. Default: `true` with an own `image`."
+                                  type: "boolean"
                                 name:
                                   description: "The Volume."
                                   type: "string"
                                 path:
                                   description: "Where it appears."
                                   type: "string"
+                                readOnly:
+                                  description: "Whether the process cannot write to it."
+                                  type: "boolean"
+                                subPath:
+                                  description: "A folder of the volume that appears there instead of the whole volume."
+                                  type: "string"
                               required:
                                 - "name"
                                 - "path"
                               type: "object"
                             type: "array"
+                          workingDir:
+                            description: "The folder that it starts in. Default: the image's."
+                            type: "string"
                         type: "object"
                       description: "All process types, with commands, ports and resources resolved. `replicas` is only a default."
                       type: "object"
@@ -3102,6 +3901,192 @@ spec:
                         - "rollback"
                         - "adopt"
                       type: "string"
+                    resolved:
+                      additionalProperties:
+                        description: "What a release has resolved for a process that has its own image, variables, user or files."
+                        properties:
+                          pinned:
+                            description: "Its own image. Without one, it runs the app's."
+                            properties:
+                              image:
+                                description: "The image, by digest. The process's `image` has the name that it was resolved from."
+                                properties:
+                                  architectures:
+                                    description: "What it runs on."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                  config:
+                                    description: "What else it says about running it. Without this, its commands run as they stand."
+                                    properties:
+                                      buildpacks:
+                                        description: "Whether buildpacks made it."
+                                        type: "boolean"
+                                      cmd:
+                                        description: "Its `CMD`."
+                                        items:
+                                          type: "string"
+                                        type: "array"
+                                      defaultProcess:
+                                        description: "The one that they mark as the default."
+                                        type: "string"
+                                      entrypoint:
+                                        description: "Its `ENTRYPOINT`."
+                                        items:
+                                          type: "string"
+                                        type: "array"
+                                      exposed:
+                                        description: "The TCP ports of `EXPOSE`, the lowest first."
+                                        items:
+                                          format: "int32"
+                                          type: "integer"
+                                        type: "array"
+                                      gid:
+                                        description: "That of its group."
+                                        format: "int64"
+                                        minimum: 0
+                                        type: "integer"
+                                      healthCheck:
+                                        description: "Its `HEALTHCHECK`."
+                                        properties:
+                                          command:
+                                            description: "A command that exits with 0."
+                                            items:
+                                              type: "string"
+                                            type: "array"
+                                          disabled:
+                                            description: "Whether there is no check."
+                                            type: "boolean"
+                                          gracePeriod:
+                                            description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                            type: "string"
+                                          host:
+                                            description: "The host that `path` is asked for, with the headers that the edge sends. Default: for `web` the app's own."
+                                            type: "string"
+                                          interval:
+                                            description: "The time between two checks. Default: `10s`."
+                                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                            type: "string"
+                                          path:
+                                            description: "A path that is requested with `GET` on its port."
+                                            type: "string"
+                                          shutdownDelay:
+                                            description: "How long an instance with a port serves on before SIGTERM. Default: `5s`."
+                                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                            type: "string"
+                                          tcp:
+                                            description: "Whether the check is a TCP connection to its port."
+                                            type: "boolean"
+                                          timeout:
+                                            description: "How long a check may take. Default: `5s`."
+                                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                            type: "string"
+                                        type: "object"
+                                      home:
+                                        description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
+                                        type: "string"
+                                      offered:
+                                        description: "The process types that buildpacks offer, and that no Procfile names."
+                                        items:
+                                          type: "string"
+                                        type: "array"
+                                      port:
+                                        description: "Its `ENV PORT`."
+                                        format: "int32"
+                                        type: "integer"
+                                      setsForwardedAllowIps:
+                                        description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                                        type: "boolean"
+                                      uid:
+                                        description: "The number of its `USER`, if it has one that is known."
+                                        format: "int64"
+                                        minimum: 0
+                                        type: "integer"
+                                      volumes:
+                                        description: "The folders of `VOLUME`, without those for temporary files."
+                                        items:
+                                          type: "string"
+                                        type: "array"
+                                    type: "object"
+                                  declared:
+                                    description: "How its source closes the app, if it does."
+                                    properties:
+                                      access:
+                                        description: "Who may open an app."
+                                        enum:
+                                          - "public"
+                                          - "authenticated"
+                                          - "identified"
+                                        type: "string"
+                                      exposure:
+                                        description: "From where an app is reached."
+                                        enum:
+                                          - "external"
+                                          - "internal"
+                                        type: "string"
+                                      file:
+                                        description: "Its path in the source."
+                                        type: "string"
+                                    required:
+                                      - "file"
+                                    type: "object"
+                                  processes:
+                                    additionalProperties:
+                                      items:
+                                        type: "string"
+                                      type: "array"
+                                    description: "Process types and their commands. An empty command is the image's own."
+                                    type: "object"
+                                  reference:
+                                    description: "Its name and digest."
+                                    type: "string"
+                                  user:
+                                    description: "Its `USER`."
+                                    type: "string"
+                                required:
+                                  - "reference"
+                                type: "object"
+                              pullSecret:
+                                description: "The Secret that pulls it from another registry."
+                                type: "string"
+                            required:
+                              - "image"
+                            type: "object"
+                          runAs:
+                            description: "As whom it runs, if that is not decided by the release's `runAs`."
+                            properties:
+                              allowed:
+                                description: "Whether an administrator has allowed root, which may then own files and become another user."
+                                type: "boolean"
+                              emptyHome:
+                                description: "Whether an empty folder is mounted there."
+                                type: "boolean"
+                              gid:
+                                description: "The group. Default: the user's in the image."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              home:
+                                description: "Given as `HOME`."
+                                type: "string"
+                              uid:
+                                description: "The user. 0 is root."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              userNamespace:
+                                description: "Whether root is that of a user namespace, and not the node's."
+                                type: "boolean"
+                            required:
+                              - "uid"
+                            type: "object"
+                          secret:
+                            description: "The Secret with its variables and files. Its name changes only when its content does."
+                            type: "string"
+                        type: "object"
+                      description: "What is resolved for the process types that have their own image, variables, user or files."
+                      type: "object"
                     revision:
                       description: "The revision of its source."
                       type: "string"
@@ -4271,6 +5256,207 @@ spec:
               rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
             - message: "recovery cannot be added or changed, or removed during a restore: restore under a new name"
               rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase != 'Restoring'"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "mariadbs.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "MariaDB"
+    plural: "mariadbs"
+    singular: "mariadb"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A MariaDB database."
+          properties:
+            spec:
+              description: "A MariaDB database."
+              properties:
+                backups:
+                  description: "Its backups."
+                  properties:
+                    diskSpace:
+                      description: "What a dump may take of a node's disk, and its verification again. Default: twice `storage`, at least `20Gi`."
+                      type: "string"
+                    retention:
+                      description: "How long they are kept, from the newest back, in `h`, `d` or `w`. Three verified ones stay. Default: `14d`."
+                      type: "string"
+                    schedule:
+                      description: "A cron expression in UTC. Default: daily, at a fixed minute between 02:00 and 03:00."
+                      type: "string"
+                  type: "object"
+                deletionPolicy:
+                  description: "What its deletion does: `FinalBackup`, `Retain` or `Delete`. Default: `FinalBackup`, if one can be taken."
+                  pattern: "^(FinalBackup|Retain|Delete)$"
+                  type: "string"
+                recovery:
+                  description: "The backup that it begins from. It cannot be added or changed later."
+                  properties:
+                    backup:
+                      description: "One of its backups. Default: the newest good one that is not later than that point."
+                      type: "string"
+                    from:
+                      description: "The database whose past it begins from."
+                      type: "string"
+                    skipErrors:
+                      description: "Whether what cannot be restored is left out and named. It is meant for an unproved backup."
+                      type: "boolean"
+                    targetTime:
+                      description: "The point in time. Without a backup of the log, the newest dump that is not later is used."
+                      type: "string"
+                  required:
+                    - "from"
+                  type: "object"
+                size:
+                  description: "A size with at least 256Mi of memory. A change restarts the server. Default: `apps.defaultSize`."
+                  type: "string"
+                storage:
+                  description: "Its disk, at least `512Mi`. It can grow if its storage class allows that, and never shrinks. Default: `5Gi`."
+                  type: "string"
+                version:
+                  description: "Its release series. It cannot change. Default: `11.8`."
+                  type: "string"
+                  maxLength: 16
+              type: "object"
+              default: {}
+            status:
+              description: "The state of a MariaDB database."
+              properties:
+                backups:
+                  description: "Its newest backups, the newest first."
+                  items:
+                    description: "One backup."
+                    properties:
+                      bytes:
+                        description: "Its size in the backup location."
+                        format: "int64"
+                        type: "integer"
+                      endedAt:
+                        description: "When it ended."
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "What was verified, or why it failed."
+                        type: "string"
+                      name:
+                        description: "What `recovery.backup` takes."
+                        type: "string"
+                      phase:
+                        description: "`Running`, `Proved`, `Unproved` or `Failed`."
+                        type: "string"
+                      request:
+                        description: "The value of the annotation `shpyrd.io/backup-at` that asked for it."
+                        type: "string"
+                      startedAt:
+                        description: "When it was begun."
+                        format: "date-time"
+                        type: "string"
+                    required:
+                      - "name"
+                      - "phase"
+                    type: "object"
+                  type: "array"
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                credentialsSecret:
+                  description: "The Secret that opens it."
+                  type: "string"
+                endpoint:
+                  description: "Where it listens."
+                  type: "string"
+                lastGoodBackup:
+                  description: "When the newest verified backup was begun."
+                  format: "date-time"
+                  type: "string"
+                observedBackupRequest:
+                  description: "The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "`Pending`, `Restoring`, `Ready`, `Failed` or `Deleting`."
+                  type: "string"
+                servers:
+                  description: "What each of its servers takes of the project's quota."
+                  items:
+                    description: "`cpu` and `memory` of one instance."
+                    properties:
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: "What it may use. Default: the default size."
+                        type: "object"
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        description: "What it reserves. Default: its limits."
+                        type: "object"
+                    type: "object"
+                  type: "array"
+                version:
+                  description: "The release series of its data."
+                  type: "string"
+                  maxLength: 16
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "MariaDb"
+          type: "object"
+          x-kubernetes-validations:
+            - message: "the name must start with a letter and have at most 40 lowercase letters, digits and inner hyphens"
+              rule: "self.metadata.name.matches('^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$')"
+            - message: "the version cannot be changed: run `app mariadb restore NAME --as NEW --version VERSION`"
+              rule: "!has(self.spec.version) || self.spec.version == '' || !has(oldSelf.status) || !has(oldSelf.status.version) || self.spec.version == oldSelf.status.version"
+            - message: "recovery cannot be added or changed, or removed during a restore: a restore creates a new database"
+              rule: "has(self.spec.recovery) ? self.spec.recovery.from == self.metadata.name || has(oldSelf.spec.recovery) && self.spec.recovery == oldSelf.spec.recovery : !has(oldSelf.spec.recovery) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase in ['Ready', 'Failed']"
       served: true
       storage: true
       subresources:

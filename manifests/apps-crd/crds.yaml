@@ -438,7 +438,7 @@ spec:
                               minimum: 1
                               type: "integer"
                             transport:
-                              description: "Default: `tcp`."
+                              description: "Its protocol. Default: `tcp`."
                               enum:
                                 - "tcp"
                                 - "udp"
@@ -2840,7 +2840,7 @@ spec:
                               minimum: 1
                               type: "integer"
                             transport:
-                              description: "Default: `tcp`."
+                              description: "Its protocol. Default: `tcp`."
                               enum:
                                 - "tcp"
                                 - "udp"
@@ -3763,7 +3763,7 @@ spec:
                                   minimum: 1
                                   type: "integer"
                                 transport:
-                                  description: "Default: `tcp`."
+                                  description: "Its protocol. Default: `tcp`."
                                   enum:
                                     - "tcp"
                                     - "udp"

@@ -52,7 +52,7 @@ pub struct PublicPort {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub target: Option<i32>,
-    /// Default: `tcp`.
+    /// Its protocol. Default: `tcp`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub transport: Transport,
 }

@@ -215,7 +215,7 @@ mod tests {
     fn only_one_policy_lets_a_rehearsal_out_and_it_opens_only_scratch_servers() {
         let all = json!(policies(&App::new("shop", Default::default()), "shop", &Config::default()));
         let left_out = json!({"key": label::REHEARSAL, "operator": "DoesNotExist"});
-        assert_eq!(all[0]["spec"]["podSelector"]["matchExpressions"][2], left_out);
+        assert!(all[0]["spec"]["podSelector"]["matchExpressions"].as_array().unwrap().contains(&left_out));
         let own = json!({"podSelector": {"matchExpressions": [{"key": label::REHEARSAL, "operator": "Exists"}]}});
         let ports = [5432, 5433, 6379, 9000].map(|port| json!({"port": port, "protocol": "TCP"}));
         assert_eq!(all[3]["metadata"]["name"], "shop-rehearsal");

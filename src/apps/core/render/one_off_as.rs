@@ -31,7 +31,8 @@ mod tests {
         let pod = json!(one_off_as(&release, "db", vec!["echo $HOME".into()]).unwrap());
         let container = &pod["spec"]["containers"][0];
         assert_eq!([&container["name"], &container["image"]], [&json!("run"), &json!(own)]);
-        assert_eq!(container["command"], json!(["/bin/sh", "-c", "echo $HOME"]));
+        // The kubelet reads `$$` as one dollar sign.
+        assert_eq!(container["command"], json!(["/bin/sh", "-c", "echo $$HOME"]));
         assert!(container["args"].is_null() && !pod.to_string().contains("persistentVolumeClaim"), "{pod}");
         assert_eq!(pod["metadata"]["labels"][label::PROCESS], "run");
         assert_eq!(pod["spec"]["restartPolicy"], "Never");

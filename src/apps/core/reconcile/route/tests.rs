@@ -73,6 +73,9 @@ fn image(digit: &str) -> String {
 fn merge(into: &mut Value, patch: &Value) {
     match patch.as_object() {
         Some(fields) => {
+            if !into.is_object() {
+                *into = json!({});
+            }
             fields.iter().for_each(|(name, value)| merge(&mut into[name], value));
             into.as_object_mut().into_iter().for_each(|all| all.retain(|_, value| !value.is_null()));
         }

@@ -156,7 +156,8 @@ pub fn route_name(app: &str) -> String {
 }
 
 /// The same for a site of an app. It begins with a hash of the app, by which logs and counters find the site's app.
-pub(crate) fn site_route_name(app: &str, site: &str) -> String {
+#[doc(hidden)]
+pub fn site_route_name(app: &str, site: &str) -> String {
     let hash = hex::encode(Sha256::digest(format!("{app}/{site}")));
     format!("site-{}-{}-{}", owner_hash(&service_name(app)), cut(site, 26), &hash[..10])
 }
@@ -177,7 +178,8 @@ pub fn site_service_prefix(service: &str) -> String {
 }
 
 /// The site that an object in the edge's namespace belongs to. Those of `web` have none.
-pub(crate) fn site_of(object: &Value) -> Option<&str> {
+#[doc(hidden)]
+pub fn site_of(object: &Value) -> Option<&str> {
     Live(object).label(SITE_LABEL)
 }
 
@@ -186,7 +188,8 @@ pub fn redirect_name(app: &str) -> String {
     redirect_of_route(&route_name(app))
 }
 
-pub(crate) fn redirect_of_route(route: &str) -> String {
+#[doc(hidden)]
+pub fn redirect_of_route(route: &str) -> String {
     format!("redirect-{route}")
 }
 
@@ -195,7 +198,8 @@ pub fn challenge_name(app: &str) -> String {
     challenge_of_route(&route_name(app))
 }
 
-pub(crate) fn challenge_of_route(route: &str) -> String {
+#[doc(hidden)]
+pub fn challenge_of_route(route: &str) -> String {
     format!("acme-{route}")
 }
 

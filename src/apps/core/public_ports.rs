@@ -57,7 +57,8 @@ pub struct Offer {
     pub node_addresses: Vec<String>,
 }
 
-pub(crate) const fn transport_name(transport: Transport) -> &'static str {
+#[doc(hidden)]
+pub const fn transport_name(transport: Transport) -> &'static str {
     match transport {
         Transport::Tcp => "tcp",
         Transport::Udp => "udp",
@@ -66,7 +67,8 @@ pub(crate) const fn transport_name(transport: Transport) -> &'static str {
 
 impl Port {
     /// None if the number is out of range.
-    pub(crate) fn of(declared: &PublicPort) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn of(declared: &PublicPort) -> Option<Self> {
         let number = u16::try_from(declared.port).ok().filter(|number| *number != 0)?;
         Some(Self { number, transport: declared.transport })
     }
@@ -84,7 +86,8 @@ impl Port {
     }
 
     /// The command with which an administrator grants it.
-    pub(crate) fn grant_command(self, app: &str) -> String {
+    #[doc(hidden)]
+    pub fn grant_command(self, app: &str) -> String {
         format!("bko-install app grant-port {self} --app {app}")
     }
 }

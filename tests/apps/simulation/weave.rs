@@ -3,14 +3,41 @@
 use bko_weave::Weaver;
 
 /// Beside `queue`, the modules whose private items `reconcile` uses.
-const MODULES: [&str; 10] =
-    ["queue", "command", "config", "image", "launcher", "mounts", "render", "root", "schedule", "validate"];
+const MODULES: [&str; 15] = [
+    "queue",
+    "backup_stop",
+    "command",
+    "config",
+    "image",
+    "image_copy",
+    "launcher",
+    "mounts",
+    "render",
+    "root",
+    "schedule",
+    "sites",
+    "template",
+    "validate",
+    "volume_moves",
+];
 /// Those of them whose types go into `plan`, and so must be the library's.
 const SHARED: [&str; 2] = ["config", "root"];
 /// The shell, without what an `Environment` stands for.
-const CONTROLLER: [&str; 13] = [
-    "caches", "context", "edge", "hosts", "metrics", "notices", "pass", "previews", "projects", "readings", "reports",
-    "root", "server",
+const CONTROLLER: [&str; 14] = [
+    "caches",
+    "context",
+    "edge",
+    "hosts",
+    "metrics",
+    "notices",
+    "pass",
+    "previews",
+    "projects",
+    "public_ports",
+    "readings",
+    "reports",
+    "root",
+    "server",
 ];
 /// The shell of add-ons. It calls the library's decisions.
 const ADDONS: [&str; 14] = [

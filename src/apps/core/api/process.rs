@@ -11,7 +11,8 @@ use super::{DURATION, MountedFile, PublicPort, Site, is_default};
 /// The condition of an App that says whether its processes with `autoscale` follow their load.
 pub const AUTOSCALING: &str = "Autoscaling";
 /// The process types that an App may name.
-pub(crate) const MOST_PROCESS_TYPES: usize = 64;
+#[doc(hidden)]
+pub const MOST_PROCESS_TYPES: usize = 64;
 
 /// One process type.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]

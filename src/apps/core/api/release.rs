@@ -263,7 +263,8 @@ impl ReleaseSpec {
     }
 
     /// Lets the image and the user of the main process stand for the app's.
-    pub(crate) fn repeat_main_process(&mut self) {
+    #[doc(hidden)]
+    pub fn repeat_main_process(&mut self) {
         let main = self.main_process().and_then(|main| self.resolved.get(main)).cloned().unwrap_or_default();
         let Some(pinned) = main.pinned else { return };
         (self.image, self.pull_secret, self.run_as) = (pinned.image, pinned.pull_secret, main.run_as);

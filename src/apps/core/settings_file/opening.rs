@@ -54,7 +54,8 @@ impl Guards {
     }
 
     /// The same, with the sites that the file has opened.
-    pub(crate) fn record_with_sites(self, app: &mut App, build: u32, sites: &[(String, Access)]) {
+    #[doc(hidden)]
+    pub fn record_with_sites(self, app: &mut App, build: u32, sites: &[(String, Access)]) {
         let now = Self::of(app);
         let mut words = Vec::from_iter(sites.iter().map(|(name, access)| format!("site.{name}={}", access.as_str())));
         if self.internal && !now.internal {

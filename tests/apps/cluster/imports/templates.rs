@@ -1,16 +1,20 @@
 //! A folder of Coolify's or Dokploy's templates, from `app init` to a live release with stand-in images.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_base::{document, emit, json};
+use bko_base::{document, emit};
+use bko_testkit::pebble::Dns;
 use bko_testkit::{Cluster, ROOT};
-use serde_json::Value;
+use futures::{StreamExt as _, stream};
+use serde_json::{Value, json};
 
 use super::{Checkout, stand_in};
+use crate::edge::Edge;
 use crate::fixture::Platform;
 use crate::project::{Project, text};
 
@@ -24,6 +28,12 @@ pub(super) fn time_limit() -> Duration {
 
 pub(super) async fn each_template_of_a_folder_is_accepted(cluster: Arc<Cluster>) -> Result<()> {
     Platform::shared(&cluster).await?.publish_config().await?;
+    // Templates read their own public address, which an installation without a router lacks.
+    let dns = Dns::start(Ipv4Addr::LOCALHOST.into())?;
+    Edge::run(&cluster, &dns, json!({}), async |_| Box::pin(check_folder(&cluster)).await).await
+}
+
+async fn check_folder(cluster: &Cluster) -> Result<()> {
     let chosen = std::env::var(VARIABLE).ok();
     let mut templates = Vec::new();
     for entry in std::fs::read_dir(chosen.as_deref().unwrap_or(OWN))? {
@@ -36,25 +46,16 @@ pub(super) async fn each_template_of_a_folder_is_accepted(cluster: Arc<Cluster>)
     templates.sort();
     ensure!(!templates.is_empty(), "the folder has no template");
 
-    let (mut whole, mut refused) = (0_usize, Vec::new());
+    let mut checks = Vec::new();
     for (index, template) in templates.iter().enumerate() {
-        let (name, shown) = (format!("template-{index}"), template.display());
-        let checkout = Checkout { cluster: &cluster, folder: copy(template)? };
-        let summary = match checkout.app(&format!("init {name} --json")).await {
-            Ok(said) => json::from_slice::<Value>(said.as_bytes())?["summary"].clone(),
-            Err(error) => {
-                eprintln!("{shown} cannot be imported: {error:#}");
-                continue;
-            }
-        };
-        match Box::pin(deploy(&checkout, &name, &summary)).await {
-            Err(error) => refused.push(format!("{shown}: {error:#}")),
-            Ok(()) if summary["whole"] == true => whole += 1,
-            Ok(()) => eprintln!("{shown} is not whole: {:#}", summary["unsupported"]),
-        }
-        // Hundreds of running apps would slow the API server down.
-        if let Err(error) = checkout.app(&format!("destroy --confirm {name}")).await {
-            eprintln!("{name} stays: {error:#}");
+        checks.push(Box::pin(check(cluster, template, format!("template-{index}"))));
+    }
+    let outcomes: Vec<_> = stream::iter(checks).buffered(4).collect().await;
+    let (mut whole, mut refused) = (0_usize, Vec::new());
+    for (template, outcome) in templates.iter().zip(outcomes) {
+        match outcome {
+            Ok(is_whole) => whole += usize::from(is_whole),
+            Err(error) => refused.push(format!("{}: {error:#}", template.display())),
         }
     }
     let share = 100.0 * whole as f64 / templates.len() as f64;
@@ -62,6 +63,28 @@ pub(super) async fn each_template_of_a_folder_is_accepted(cluster: Arc<Cluster>)
     ensure!(refused.is_empty(), "{}", refused.join("\n\n"));
     ensure!(chosen.is_some() || whole == templates.len(), "want all templates of {OWN} to be whole");
     Ok(())
+}
+
+/// Imports and deploys one template, and returns whether it is whole.
+async fn check(cluster: &Cluster, template: &Path, name: String) -> Result<bool> {
+    let (checkout, shown) = (Checkout { cluster, folder: copy(template)? }, template.display());
+    let summary = match checkout.app(&format!("init {name} --json")).await {
+        Ok(said) => bko_base::json::from_slice::<Value>(said.as_bytes())?["summary"].clone(),
+        Err(error) => {
+            eprintln!("{shown} cannot be imported: {error:#}");
+            return Ok(false);
+        }
+    };
+    let (deployed, is_whole) = (deploy(&checkout, &name, &summary).await, summary["whole"] == true);
+    match &deployed {
+        Ok(()) => eprintln!("{shown} is accepted{}", if is_whole { "" } else { ", but not whole" }),
+        Err(error) => eprintln!("{shown} is refused: {error:#}"),
+    }
+    // Hundreds of running apps would slow the API server down.
+    if let Err(error) = checkout.app(&format!("destroy --confirm {name} --delete-data")).await {
+        eprintln!("{name} stays: {error:#}");
+    }
+    deployed.map(|()| is_whole)
 }
 
 /// A new folder with the files of a template.
@@ -107,15 +130,17 @@ async fn deploy(checkout: &Checkout<'_>, name: &str, summary: &Value) -> Result<
     }
 }
 
-/// Lets each process that runs once succeed. It returns only with an error.
+/// Lets each process that runs once succeed. It returns only with an error, such as that the app has failed.
 async fn finish_jobs(project: &Project) -> Result<()> {
     let mut finished = BTreeSet::new();
     loop {
+        let app = project.get("App", &project.name).await?;
+        ensure!(app["status"]["phase"] != "Failed", "{}", app["status"]["conditions"][0]["message"]);
         for pod in project.list("Pod", "labelSelector=job-name&fieldSelector=status.phase=Running").await? {
             if finished.insert(text(&pod["metadata"]["name"]).to_owned()) {
                 project.exit(&pod, 0, "").await?;
             }
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(Duration::from_millis(300)).await;
     }
 }

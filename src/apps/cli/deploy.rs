@@ -174,13 +174,15 @@ fn needs_no_source(file: &File) -> bool {
 /// The commit to deploy, and its files. None if no settings are committed, and those on the disk need no source.
 fn last_commit(args: &SourceArgs) -> Outcome<Option<(Commit, Tree)>> {
     let on_disk = match &args.file {
-        Some(path) => file::open(path).ok(),
-        None => file::read(&args.folder).ok().flatten(),
+        Some(path) => file::open(path).map(Some),
+        None => file::read(&args.folder),
     };
-    let needs_no_commit = on_disk.as_ref().is_some_and(needs_no_source);
+    let needs_no_commit = matches!(&on_disk, Ok(Some(file)) if needs_no_source(file));
     let commit = match Commit::of(&args.folder) {
         Err(_) if needs_no_commit => return Ok(None),
-        found => found?,
+        // An invalid file may need no commit once it is corrected, so its error comes first.
+        Err(failure) => return Err(on_disk.err().unwrap_or(failure)),
+        Ok(commit) => commit,
     };
     let tree = Tree::of(&args.folder, Some(&commit))?;
     let has_settings =
@@ -299,5 +301,29 @@ mod tests {
         let hint = |why, file| advise_commit(because(why, "no").hint("other"), file).hint.unwrap();
         assert!(hint(Reason::NotFound, Some("shpyrd.yaml")).starts_with("commit shpyrd.yaml "));
         assert_eq!([hint(Reason::NotFound, None), hint(Reason::Invalid, Some("shpyrd.yaml"))], ["other", "other"]);
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "it looks at files")]
+    fn an_invalid_file_is_reported_before_a_missing_commit() {
+        let folder = tempfile::tempdir().unwrap();
+        let args = SourceArgs {
+            folder: folder.path().to_path_buf(),
+            file: None,
+            working_tree: false,
+            image: None,
+            git: None,
+            revision: None,
+            git_secret: None,
+            settings_from_source: false,
+            keep_settings: false,
+            switch_to: Vec::new(),
+        };
+        let error = |text: &str| {
+            std::fs::write(folder.path().join("shpyrd.yaml"), text).unwrap();
+            format!("{:?}", last_commit(&args).err().unwrap())
+        };
+        assert!(error("name: shop\nacess: public\n").contains("acess"));
+        assert!(error("name: shop\n").contains("is committed"));
     }
 }

@@ -36,7 +36,7 @@ pub(super) async fn run(cli: &Cli, args: AccessArgs) -> Outcome {
     }
     // Sites are an addition to the answer, so a failure to read them does not fail this verb.
     let sites = app.info().await.map(|info| info.status.sites).unwrap_or_default();
-    for (name, site) in sites.iter().filter(|(_, site)| !args.no_wait && site.access.is_more_open_than(access)) {
+    for (name, site) in sites.iter().filter(|(_, site)| !args.no_wait && site.access != access) {
         text += &format!("\nThe site {name} has its own access, and is {}.", site.access.as_str());
     }
     cli.show(&json!({"app": app.name(), "access": access}), &text)

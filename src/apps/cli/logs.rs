@@ -5,6 +5,7 @@ use std::io::IsTerminal as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::validate;
 use bko_apps_drains::store::wire::MAX_LINES;
 use bko_base::printable::printable;
 use bko_engine::cli::report;
@@ -18,8 +19,8 @@ use super::session::Cli;
 use crate::api::Backend;
 use crate::api::wire::StoredLogSearch;
 use crate::colour;
-use crate::ops::Outcome;
 use crate::ops::logs::{Entry, Query, stored};
+use crate::ops::{Outcome, usage};
 
 /// With `--follow`, lines newer than this come from the instances, since the store may not have them yet.
 const STORE_DELAY: &str = "15s";
@@ -58,6 +59,10 @@ pub(super) struct LogsArgs {
 pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
     let since = args.since.as_deref().map(|text| stored::parse_time("--since", text)).transpose()?;
     let until = args.until.as_deref().map(|text| stored::parse_time("--until", text)).transpose()?;
+    if let Some(name) = args.process.as_deref().and_then(respelled) {
+        let failure = usage("--process: expected the name of a process type, which has only a-z, 0-9 and -");
+        return Err(failure.hint(format!("try --process {name}")));
+    }
     let app = &cli.open().await?;
     if let Some(number) = args.build {
         let show = |line: String| cli.show(&json!({"build": number, "line": line}), &line);
@@ -82,6 +87,12 @@ pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
     let query =
         Query { process: args.process, follow: args.follow, tail: args.tail, total: args.num, ..Query::default() };
     app.logs(&query, show).await
+}
+
+/// The process type that a name with underscores or capitals, such as that of a Compose service, probably means.
+fn respelled(process: &str) -> Option<String> {
+    let name = process.to_ascii_lowercase().replace('_', "-");
+    (name != process && validate::process_type(&name).is_ok()).then_some(name)
 }
 
 /// The process type and the end of the pod's name, as in the dashboard. The number in a stored name such as `web.2` is
@@ -165,6 +176,13 @@ mod tests {
     fn a_search_names_an_instance_after_its_pod() {
         assert_eq!(lasting_name("web.2", "shop-web-74cc9c5c4d-lfqpw"), "web-lfqpw");
         assert_eq!([lasting_name("router", "router"), lasting_name("platform", "bko-drains")], ["router", "platform"]);
+    }
+
+    #[test]
+    fn the_name_of_a_compose_service_is_respelled_as_a_process_type() {
+        assert_eq!(respelled("php_app").as_deref(), Some("php-app"));
+        assert_eq!(respelled("Web").as_deref(), Some("web"));
+        assert!(["php-app", "a/b", "_", ""].into_iter().all(|name| respelled(name).is_none()));
     }
 
     #[test]

@@ -30,7 +30,8 @@ pub(crate) const ALL_OR_NOTHING: &str = "the import is one transaction, so the d
          try again if needed";
 /// The same for a MariaDB.
 pub(crate) const EMPTY_OR_PARTIAL: &str = "MariaDB cannot take back a part of an import, so the database is emptied \
-    again once a load has failed; fix the cause, and import the dump with --replace";
+    again once a load has failed; fix the cause and import the dump again, with --replace if the database is \
+    not empty";
 const LOAD: &str = include_str!("import/import.sh");
 const LOAD_MARIADB: &str = include_str!("import/mariadb.sh");
 const CHUNK: usize = 64 << 10;

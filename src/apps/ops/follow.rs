@@ -311,6 +311,7 @@ impl Request {
             && let Ok((Some(release), live)) = tokio::try_join!(ctx.release(new), ctx.release(self.before.live_release))
         {
             let types = Types::between(live.as_ref(), &release);
+            self.progress.compare(live.as_ref().map(|live| &live.spec), &release.spec);
             emit(types.events(number));
             emit(switches::events(live.as_ref(), &release));
             emit(self.surprises(app, live.as_ref(), &release).await.into_iter().map(Event::Warning).collect());

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{AppPhase, AppStatus, REHEARSING, ReleaseRehearsal, WAITING_FOR_ACCEPTANCE};
+use bko_apps_core::api::{
+    AppPhase, AppStatus, Process, REHEARSING, ReleaseRehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE,
+};
 use bko_apps_core::marker;
 
 use crate::ops::context::ready;
@@ -13,6 +15,8 @@ pub(super) struct Progress {
     is_deploy: bool,
     /// The process types whose number of instances the request sets.
     scaled: BTreeSet<String>,
+    /// The process types whose instances the new release leaves running.
+    unchanged: BTreeSet<String>,
     /// The latest build and the live release when the request was written.
     before: (Option<u32>, Option<u32>),
     /// The build that the request has started, or waits for.
@@ -33,6 +37,12 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn new(before: (Option<u32>, Option<u32>), is_deploy: bool, scaled: BTreeSet<String>) -> Self {
         Self { is_deploy, scaled, before, ..Self::default() }
+    }
+
+    /// Notes which process types get no new instances from the release `new`.
+    pub(super) fn compare(&mut self, live: Option<&ReleaseSpec>, new: &ReleaseSpec) {
+        let is_unchanged = |name: &&String| live.is_some_and(|live| keeps_instances(live, new, name));
+        self.unchanged = new.processes.keys().filter(is_unchanged).cloned().collect();
     }
 
     /// The event, unless it was the last one of its topic.
@@ -113,6 +123,7 @@ impl Progress {
         for (name, is) in &status.processes {
             let (count, only_new) = match self.scaled.contains(name) {
                 true => (is.ready, false),
+                false if self.unchanged.contains(name) => continue,
                 false if is_new && self.phase != AppPhase::Failed => (is.updated, true),
                 false => continue,
             };
@@ -140,6 +151,22 @@ impl Progress {
             None => format!("check the progress with {info}"),
         }
     }
+}
+
+/// Whether the instances of a process go on from `live` to `new`. Only those with their own image can.
+fn keeps_instances(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
+    let settings = |release: &ReleaseSpec| {
+        let mut process: Process = release.processes.get(name).filter(|process| process.image.is_some())?.clone();
+        // These are no part of an instance.
+        (process.replicas, process.autoscale) = (None, None);
+        process.after.clear();
+        Some((process, release.resolved.get(name).and_then(|resolved| resolved.secret.clone())))
+    };
+    settings(new).is_some_and(|wanted| settings(live) == Some(wanted))
+        && live.basis.restart == new.basis.restart
+        && live.image_of(name).reference == new.image_of(name).reference
+        && live.pull_secret_of(name) == new.pull_secret_of(name)
+        && live.run_as_of(name) == new.run_as_of(name)
 }
 
 /// What holds an instance up. What does so at many a good start is worded as a wait; if it lasts, the error names it.
@@ -283,6 +310,34 @@ mod tests {
             "==> Going back to v1",
         ];
         assert_eq!(lines, want);
+    }
+
+    #[test]
+    fn a_process_that_the_release_leaves_running_has_no_new_instances() {
+        let release = |secret: &str| {
+            let processes = json!({"cache": {"image": "redis"}, "web": {"image": "shop"}, "worker": {}});
+            ReleaseSpec {
+                processes: bko_base::json::from_value(&processes).unwrap(),
+                resolved: bko_base::json::from_value(&json!({"web": {"secret": secret}})).unwrap(),
+                ..ReleaseSpec::default()
+            }
+        };
+        let counted = |live: Option<&ReleaseSpec>, new: &ReleaseSpec| {
+            let one = json!({"desired": 1, "ready": 1, "updated": 1});
+            let processes = json!({"cache": one, "web": one, "worker": one});
+            let rest = json!({"latestRelease": 2, "targetRelease": 2, "processes": processes});
+            let (status, mut progress) = (status("Running", "Running", "v2 runs", rest), second_deploy());
+            progress.building(&status);
+            progress.compare(live, new);
+            Vec::from_iter(progress.rolling(&status).iter().map(Event::to_string))
+        };
+        let all = ["cache", "web", "worker"].map(|name| format!("    {name}: 1 of 1 new instances ready"));
+        let (live, mut restarted) = (release("a"), release("a"));
+        restarted.basis.restart = "now".into();
+        assert_eq!(counted(Some(&live), &release("b")), &all[1..]);
+        assert_eq!(counted(Some(&live), &live), &all[2..], "the app's image starts anew with each release");
+        assert_eq!(counted(Some(&live), &restarted), all);
+        assert_eq!(counted(None, &live), all);
     }
 
     #[test]

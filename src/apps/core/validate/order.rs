@@ -145,7 +145,10 @@ pub(crate) fn check_release(app: &str, processes: &Processes, bindings: &[Bindin
     for (name, process) in processes {
         if let Some(other) = process.after.iter().find(|other| !processes.contains_key(*other)) {
             let all = Vec::from_iter(processes.keys().map(String::as_str)).join(", ");
-            let message = format!("processes.{name}.after: there is no process type {other}; the types are {all}");
+            let mut message = format!("processes.{name}.after: there is no process type {other}; the types are {all}");
+            if bindings.iter().any(|binding| binding.name == *other) {
+                message.push_str(". Add-ons are ready before any process starts, so they need no `after`");
+            }
             return Err(Problem::new("UnknownProcess", message));
         }
     }
@@ -228,6 +231,7 @@ mod tests {
         let checked = |raw: Value| check_release("shop", &processes(&raw), &bindings);
         for (raw, want) in [
             (json!({"a": {"after": ["b"]}}), "there is no process type b"),
+            (json!({"a": {"after": ["db"]}}), "no process type db; the types are a. Add-ons are ready before any"),
             (json!({"release": {"after": ["web"]}, "web": {}}), "runs the app's image"),
             (json!({"db": {"image": "i"}}), "db would lead to both the process db and the add-on Postgres db"),
             (json!({"a": {"hostNames": ["db-rw"]}}), "db-rw would lead to both"),
@@ -236,6 +240,7 @@ mod tests {
             let said = checked(raw).unwrap_err().message;
             assert!(said.contains(want), "{said}");
         }
+        assert!(!checked(json!({"a": {"after": ["b"]}})).unwrap_err().message.contains("Add-ons"));
         assert_eq!(checked(json!({"web": {"port": 80, "hostNames": ["shop-web"]}})), Ok(()));
         assert_eq!(checked(json!({"db": {}})), Ok(()), "an app that is no stack has no such names");
     }

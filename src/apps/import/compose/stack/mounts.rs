@@ -4,6 +4,7 @@ mod source;
 
 use std::collections::BTreeMap;
 
+use bko_base::value::did_you_mean;
 use serde_json::json;
 
 pub(super) use self::source::is_socket;
@@ -65,6 +66,24 @@ pub(super) fn contents(services: &[&Service<'_>], variables: &mut Variables) -> 
         Some((parse(&from, variables)?.source, template::literal(content)))
     });
     files.collect()
+}
+
+/// Remarks on each named volume that the top-level `volumes` lacks, if the file has that key.
+pub(super) fn name_undeclared(services: &[&Service<'_>], file: &File<'_, '_>, variables: &mut Variables) {
+    let top = file.files.get("volumes");
+    if !top.exists() {
+        return;
+    }
+    let declared: Vec<Node<'_>> = top.nodes().flat_map(Node::entries).collect();
+    for from in services.iter().flat_map(|service| service.keys.get("volumes").items()) {
+        let Some(Written { source, .. }) = parse(&from, variables) else { continue };
+        if !source.is_empty() && !is_path(&source) && declared.iter().all(|volume| volume.key() != source) {
+            let suggestion = did_you_mean(&source, declared.iter().map(Node::key));
+            from.remark(&format!(
+                "the top-level `volumes` does not declare this volume, so it is a new one{suggestion}"
+            ));
+        }
+    }
 }
 
 pub(super) fn read<'a>(

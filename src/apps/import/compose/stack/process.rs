@@ -1,17 +1,19 @@
 //! A member of a stack → the keys of its process. Pure.
 
 use bko_apps_core::validate::WEB;
+use bko_base::value::did_you_mean;
 use serde_json::json;
 
 use super::super::{jobs, process};
 use super::member::Member;
 use super::variables::Variables;
-use super::{File, commands, databases};
-use crate::import::{Plan, amounts};
+use super::{File, commands, databases, template};
+use crate::import::{Node, Plan, amounts};
 
 /// Why a service gets no access to its node.
 pub(super) const NODE: &str = "it would give a container the node, and with it every other project";
 
+const CONDITIONS: [&str; 3] = ["service_started", "service_healthy", "service_completed_successfully"];
 const NEEDLESS: [(&str, &str); 7] = [
     ("restart exclude_from_hc", "a process is restarted when it exits, unless it runs `once`"),
     ("expose links", "the app's processes reach each other by name on every port"),
@@ -43,6 +45,11 @@ fn is_once(member: &Member<'_, '_>, file: &File<'_, '_>) -> bool {
 pub(super) fn write(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables: &mut Variables, plan: &mut Plan) {
     let (service, name) = (member.service, member.process.clone());
     let at = |key: &'static str| ["processes", name.as_str(), key];
+    if !service.is_built()
+        && let Some(from) = service.keys.get("image").last()
+    {
+        name_unset_in_image(&from, file, variables, plan);
+    }
     let mut setting = |key: &str| {
         let from = service.keys.get(key).last()?;
         let text = variables.plain(&from.text()?);
@@ -90,6 +97,25 @@ pub(super) fn write(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables:
     name_the_rest(member, plan);
 }
 
+/// Names the variables without a value, if the image lacks a part. One that only adds a suffix may stay unset.
+fn name_unset_in_image(from: &Node<'_>, file: &File<'_, '_>, variables: &mut Variables, plan: &mut Plan) {
+    let expanded = variables.expand(&from.text().unwrap_or_default());
+    let mut unset: Vec<String> = Vec::new();
+    let image = template::replace(&expanded, |found| {
+        let default = found.default.map(template::with_defaults).unwrap_or_default();
+        if default.is_empty() && file.dotenv.get(found.name).is_none() && unset.iter().all(|name| name != found.name) {
+            unset.push(found.name.to_owned());
+        }
+        default
+    });
+    let lacks_part = template::plain(&expanded).is_none() || image.trim().split(['/', ':', '@']).any(str::is_empty);
+    if lacks_part {
+        for name in unset {
+            plan.lose(from, &format!("the variable {name} has no value; set it in .env"));
+        }
+    }
+}
+
 fn name_the_rest(member: &Member<'_, '_>, plan: &mut Plan) {
     let keys = &member.service.keys;
     for key in ["privileged", "devices", "gpus", "network_mode", "pid", "ipc"] {
@@ -116,7 +142,19 @@ fn name_the_rest(member: &Member<'_, '_>, plan: &mut Plan) {
 /// each other, the data must stay.
 pub(super) fn write_order(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
     member.service.keys.get("depends_on").take();
+    let expand = |text: String| file.dotenv.expand(&text).plain().unwrap_or(text);
     for (name, from) in member.dependencies() {
+        let name = expand(name);
+        let condition = from.get("condition");
+        if condition.exists() && !CONDITIONS.contains(&expand(condition.text().unwrap_or_default()).as_str()) {
+            condition.leave(&format!("expected one of {}", CONDITIONS.join(", ")));
+        }
+        let is_required = from.get("required").flag() != Some(false) && from.peek().get("!reset").is_none();
+        if is_required && file.all.iter().all(|service| service.name != name) {
+            let suggestion = did_you_mean(&name, file.all.iter().map(|service| service.name.as_str()));
+            plan.lose(&from, &format!("the file has no service of this name{suggestion}"));
+            continue;
+        }
         let needed = members.iter().find(|other| other.service.name == name);
         match needed.filter(|other| !jobs::is_off(other.service, file.dotenv)) {
             Some(other) => plan.append(&from, &["processes", &member.process, "after"], other.process.as_str()),

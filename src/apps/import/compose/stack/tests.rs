@@ -224,3 +224,48 @@ fn variables_that_multiply_are_refused() {
     let given = files(&[("compose.yaml", "services: {a: {image: a}}"), ("template.toml", &template)]);
     has(&from_files("shop", &given).err().unwrap(), &["expand to more than"]);
 }
+
+#[test]
+fn a_dependency_on_an_unknown_service_is_not_carried_over() {
+    let with = |needed: &str| stack(&format!("site: {{image: site, depends_on: {needed}}}, php8: {{image: php}}")).1;
+    let summary = with("[php]");
+    has(&summary.unsupported.join("\n"), &["site.depends_on[0]: the file has no service", "did you mean \"php8\"?"]);
+    assert!(!summary.whole);
+    let optional = with("{php: {required: false}}");
+    assert!(optional.whole && optional.unsupported.is_empty(), "{optional:?}");
+}
+
+#[test]
+fn an_invalid_condition_is_named_with_the_valid_ones() {
+    let with = |condition: &str| {
+        let services =
+            format!("site: {{image: site, depends_on: {{job: {{condition: {condition}}}}}}}, job: {{image: job}}");
+        stack(&services).1.unsupported.join("\n")
+    };
+    has(&with("service_completed"), &["depends_on.job.condition: expected one of", "service_completed_successfully"]);
+    assert_eq!(with("service_started"), "");
+}
+
+#[test]
+fn an_undeclared_volume_gets_a_remark_if_the_file_declares_others() {
+    let services = "services: {site: {image: site, volumes: ['wwww:/www:ro', 'www:/srv', '/cache', './data:/data']}}\n";
+    let text = format!("{services}volumes: {{www: null}}\n");
+    let notes = import(&[("compose.yaml", text.as_str())]).1;
+    has(&notes, &["site.volumes[0]: the top-level `volumes` does not declare", "did you mean \"www\"?"]);
+    assert_eq!(notes.matches("does not declare").count(), 1, "{notes}");
+    assert!(convert(&[("compose.yaml", text.as_str())]).1.whole);
+    let template = text.replace("image: site", "image: site, environment: [SERVICE_URL_SITE_80]");
+    for text in [services, template.as_str()] {
+        assert!(!import(&[("compose.yaml", text)]).1.contains("does not declare"), "{text}");
+    }
+}
+
+#[test]
+fn an_unset_variable_that_breaks_an_image_is_named() {
+    let with =
+        |image: &str| stack(&format!("site: {{image: '{image}'}}, job: {{image: job}}")).1.unsupported.join("\n");
+    for image in ["${REG}/hub/nginx:stable", "${REG:?}/nginx"] {
+        has(&with(image), &["site.image: the variable REG has no value; set it in .env"]);
+    }
+    assert_eq!(with("${REG:-hub}/nginx:stable${SUFFIX}"), "");
+}

@@ -68,6 +68,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, main: Option<&Service<'a>>, plan
     let mut provided = mounts::contents(&services, &mut variables);
     provided.extend(dokploy.iter().flat_map(|template| template.apply(&hosts, &mut variables)));
     if !(is_template || is_coolify) {
+        variables.require_throughout(&services);
         mounts::name_undeclared(&services, file, &mut variables);
     }
     let mut members = Vec::new();

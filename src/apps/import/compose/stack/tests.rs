@@ -52,13 +52,10 @@ services:
 ";
     let (file, notes) = import(&[("compose.yaml", text), (".env", "ZONE=eu\nAPI_TOKEN=s3cr3t-value")]);
     let job = &file["processes"]["job"];
-    let want = json!({
-        "A": "${A:-}", "B": "${B:-${C:-c}}", "D": "${D}", "PRICE": "$$5", "ZONE": "eu", "TOKEN": "${API_TOKEN}",
-        "COMPOSE_D": "${D:-}",
-    });
+    let want = json!({"A": "${A:-}", "B": "${B:-${C:-c}}", "D": "${D}", "PRICE": "$$5", "ZONE": "eu", "TOKEN": "${API_TOKEN}"});
     assert_eq!(job["env"], want);
-    assert_eq!(job["args"], json!(["run", "--d", "$(COMPOSE_D)", "$$(date)"]));
-    assert_eq!(job["healthCheck"], json!({"command": ["/bin/sh", "-c", "ping ''\"$${COMPOSE_D}\"''"]}));
+    assert_eq!(job["args"], json!(["run", "--d", "$(D)", "$$(date)"]));
+    assert_eq!(job["healthCheck"], json!({"command": ["/bin/sh", "-c", "ping ''\"$${D}\"''"]}));
     assert_eq!(Vec::from_iter(file["config"].as_object().unwrap().keys()), ["API_TOKEN", "D"]);
     has(&format!("{file}{notes}"), &["before you commit: ZONE"]);
 }

@@ -67,6 +67,21 @@ impl Variables {
         variables
     }
 
+    /// Requires the variables that an `environment` has as `${NAME:?}`. They have a value wherever the file reads them,
+    /// so no command may leave them out.
+    pub(super) fn require_throughout(&mut self, services: &[&Service<'_>]) {
+        let pairs = services.iter().flat_map(|one| one.keys.get("environment").pairs());
+        for written in pairs.filter_map(|(_, _, written)| written) {
+            let expression = written.strip_prefix("${").and_then(|inner| Some(&inner[..closing(inner)?]));
+            let (name, operation) = split_name(expression.unwrap_or_default());
+            let Some(message) = operation.strip_prefix(':').unwrap_or(operation).strip_prefix('?') else { continue };
+            if !name.is_empty() && self.value(name).is_none() {
+                let value = self.require(name, message);
+                self.set(name, value);
+            }
+        }
+    }
+
     /// In Coolify, `${NAME:?value}` has a default too. A sentence in that place is a message, as in Compose.
     fn default_in<'w>(&self, operation: &'w str) -> Option<&'w str> {
         let operation = operation.strip_prefix(':').unwrap_or(operation);

@@ -41,7 +41,7 @@ pub(in crate::api) struct Overview {
     /// Whether it asks for an image, a repository, an archive, or the images of its processes.
     is_deployed: bool,
     /// Whether it has no image or source, because every process type has its own image.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_imageless: bool,
     /// The image that it asks for.
     image: Option<String>,
@@ -90,7 +90,7 @@ struct ProcessSummary {
     #[serde(skip_serializing_if = "Option::is_none")]
     image: Option<String>,
     /// Whether it runs to its end once, instead of always.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     once: bool,
     size: Option<String>,
     /// Whether it names no size, and so reserves only a part of `size`.

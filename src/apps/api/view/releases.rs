@@ -28,10 +28,10 @@ pub(super) struct ReleaseSummary {
     actor: Option<String>,
     image: String,
     /// Whether `image` only repeats that of a process, because every process type has its own.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_imageless: bool,
     /// The pinned images of the process types that have their own.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     images: BTreeMap<String, String>,
     revision: Option<String>,
     /// The first line of the message of that revision's commit.

@@ -160,7 +160,11 @@ async fn call(row: &Row, name: &str, client: &Client, number: usize, values: &[(
 
 /// What a write to the App would have changed.
 async fn written(project: &Project) -> Result<Value> {
-    let app = project.get("App", PROJECT).await?;
+    let mut app = project.get("App", PROJECT).await?;
+    // The table grants a port and withdraws it, and each of the two wakes the controller with this annotation.
+    if let Some(annotations) = app["metadata"]["annotations"].as_object_mut() {
+        annotations.remove("shpyrd.io/ports-changed");
+    }
     Ok(json!([app["spec"], app["metadata"]["annotations"], app["status"]["latestRelease"]]))
 }
 

@@ -64,7 +64,7 @@ pub(crate) struct CatalogueCache(Arc<Mutex<Option<Cached>>>);
 struct Cached {
     source: CatalogueSource,
     tried_at: Instant,
-    /// Of the last download that succeeded.
+    /// The catalogue from the last download that succeeded.
     catalogue: Option<Arc<Catalogue>>,
     /// Why the last download failed.
     problem: Option<Problem>,

@@ -57,7 +57,7 @@ pub(crate) struct Request<'a> {
 /// What has become of the files.
 pub(crate) struct Imported {
     pub(crate) name: String,
-    /// That of `shpyrd.yaml`.
+    /// The text of `shpyrd.yaml`.
     pub(crate) text: String,
     pub(crate) read: Vec<String>,
     /// The other foreign files of the folder.
@@ -75,7 +75,7 @@ pub(crate) struct Imported {
 
 /// A stack whose settings need no other file.
 pub(crate) struct Converted {
-    /// That of `shpyrd.yaml`.
+    /// The text of `shpyrd.yaml`.
     pub(crate) text: String,
     pub(crate) summary: Summary,
 }

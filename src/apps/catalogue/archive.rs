@@ -12,10 +12,10 @@ use super::Catalogue;
 use super::template::{COOLIFY_FILE, DOKPLOY_FILE, DOKPLOY_METADATA, Template, check_name};
 
 const MAX_UNPACKED_BYTES: u64 = 1 << 30;
-/// Of the headers between two files. The tar reader holds a long name in memory, whatever its size.
+/// The size limit of the headers between two files. The tar reader holds a long name in memory, whatever its size.
 const MAX_HEADER_BYTES: u64 = 64 << 10;
 const MAX_FILE_BYTES: u64 = 1 << 20;
-/// Of the files of all templates, which stay in memory.
+/// The size limit of the files of all templates together, which stay in memory.
 const MAX_KEPT_BYTES: usize = 32 << 20;
 const MAX_TEMPLATES: usize = 5000;
 const DOKPLOY_FILES: [&str; 4] = [DOKPLOY_FILE, DOKPLOY_METADATA, "template.toml", ".env"];

@@ -155,7 +155,8 @@ pub fn route_name(app: &str) -> String {
     format!("app-{}-{}", cut(app, 48), &hex::encode(Sha256::digest(app))[..10])
 }
 
-/// The same for a site of an app. It begins with a hash of the app, by which logs and counters find the site's app.
+/// The name of a site's Ingress, Service and EndpointSlice. It begins with a hash of the app, by which logs and
+/// counters find the site's app.
 #[doc(hidden)]
 pub fn site_route_name(app: &str, site: &str) -> String {
     let hash = hex::encode(Sha256::digest(format!("{app}/{site}")));

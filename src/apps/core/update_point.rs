@@ -71,7 +71,7 @@ struct Stored {
 }
 
 impl UpdatePoint {
-    /// That of an App. An annotation that is unreadable, or of a later format, counts as none.
+    /// Reads an App's update point. An annotation that is unreadable, or of a later format, counts as none.
     pub fn of(app: &App) -> Option<Self> {
         let stored: Stored = json::from_slice(app.annotations().get(ANNOTATION)?.as_bytes()).ok()?;
         (stored.format == FORMAT).then_some(stored.point)

@@ -15,7 +15,7 @@ pub(crate) const COUNT: &str = include_str!("sql/count.sql");
 pub(crate) struct Counts(Vec<(String, String, u64)>);
 
 impl Counts {
-    /// Of a database without schemas, from the name and the rows of each table.
+    /// The row counts of a database without schemas, from the name and the number of rows of each table.
     pub(crate) fn of_tables(database: &str, tables: Vec<(String, u64)>) -> Self {
         let mut counts = Vec::from_iter(tables.into_iter().map(|(name, rows)| (database.to_owned(), name, rows)));
         counts.sort();

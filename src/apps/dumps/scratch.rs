@@ -40,7 +40,7 @@ pub(crate) fn serve<T>(
     run(job, taken, postgres.arg("-D").arg(data(job)).arg("-k").arg(data(job)), work)
 }
 
-/// The same for the whole command of any server that exits at SIGQUIT.
+/// Starts a database server by its complete `command`, and stops it after `work`. It must exit at SIGQUIT.
 pub(crate) fn run<T>(
     job: &Job<'_>,
     taken: Option<Timestamp>,

@@ -35,7 +35,7 @@ pub(super) fn import(files: &[(&str, &str)]) -> (Value, String) {
     parsed(&request(), files)
 }
 
-/// The same with `--service`.
+/// The file and the notes that an import with `--service` produces.
 pub(super) fn import_service(service: &str, files: &[(&str, &str)]) -> (Value, String) {
     parsed(&Request { service: Some(service), ..request() }, files)
 }

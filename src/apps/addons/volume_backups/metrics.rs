@@ -48,7 +48,8 @@ impl Metrics {
         self.set([data.namespace(), kind_name(data.kind), data.name()], [last_success, failed, due]);
     }
 
-    /// The same for a MariaDB. The gauges of databases have no label that would tell it from a Postgres of its name.
+    /// Sets the backup gauges of a MariaDB. The gauges of databases have no label that would distinguish it from a
+    /// Postgres of the same name.
     pub(crate) fn show_mariadb(&self, mariadb: &MariaDb, exists: bool) {
         let database = mariadb.as_database();
         let due = postgres::backup_due(&database).filter(|_| exists).map(|time| time.as_second());

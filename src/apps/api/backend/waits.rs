@@ -120,7 +120,7 @@ impl Backend {
         self.until_dumped(Postgres, name, request, limit).await
     }
 
-    /// The same for a database of either kind.
+    /// Waits until the requested backup of a Postgres or a MariaDB has succeeded or failed.
     pub(crate) async fn until_dumped(
         &self,
         kind: AddonKind,

@@ -7,7 +7,7 @@ use super::{desired, images, status};
 use crate::api::{Reason, ReleaseSpec};
 use crate::image_copy::{self, Original};
 
-/// The same release with a copy in the place of each unavailable image. `None` if no copy is needed or none exists.
+/// The release with a saved copy in place of each unavailable image. `None` if no copy is needed or none exists.
 pub(super) fn substituted(pass: &Pass<'_>, release: &ReleaseSpec) -> Step<Option<ReleaseSpec>> {
     let mut new = None;
     if !pass.config.external_registry.is_empty() {
@@ -15,7 +15,7 @@ pub(super) fn substituted(pass: &Pass<'_>, release: &ReleaseSpec) -> Step<Option
     }
     for Original { image, pull_secret } in image_copy::originals(release) {
         let Some(copy) = image_copy::reference(&pass.id, &image.reference) else { continue };
-        // A registry that has shut down cannot be told from one that is away, and the copy serves in both cases.
+        // A registry that has shut down looks like one that is briefly unreachable, and the copy serves in both cases.
         let is_unavailable = images::inspect(pass, &image.reference, pull_secret)?.is_err();
         if is_unavailable && images::inspect(pass, &copy, None)?.is_ok() {
             image_copy::substitute(new.get_or_insert_with(|| release.clone()), &image.reference, &copy);

@@ -28,7 +28,7 @@ pub(super) fn of(service: &Service<'_>, folder: &Folder<'_>, dotenv: &Dotenv) ->
     combined(service, [coolify(service), dokploy(service, folder)], dotenv)
 }
 
-/// The same without the routes of templates.
+/// The route that a reverse proxy has to this service. Routes of Coolify's and Dokploy's templates do not count.
 pub(super) fn of_proxy(service: &Service<'_>, dotenv: &Dotenv) -> Option<Route> {
     combined(service, [None, None], dotenv)
 }

@@ -57,7 +57,7 @@ pub async fn ask_for(ctx: &Context, name: &str) -> Outcome<String> {
     ask_for_one_of(ctx, Postgres, name).await
 }
 
-/// The same for a database of either kind.
+/// Asks for a backup of a Postgres or a MariaDB. Returns the `request` that it will have.
 pub(crate) async fn ask_for_one_of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<String> {
     let request = uuid()?;
     existing(ctx, kind, name).await?;
@@ -71,7 +71,7 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     restore_of(ctx, Postgres, from, restore).await
 }
 
-/// The same for a database of either kind. The fields of a MariaDB are a subset of those of a Postgres.
+/// Restores a Postgres or a MariaDB as [`restore`] does. The fields of a MariaDB are a subset of those of a Postgres.
 pub(crate) async fn restore_of(ctx: &Context, kind: AddonKind, from: &str, restore: Restore) -> Outcome<Resource> {
     let verb = kind.verb();
     let Restore { name, to, backup, version, storage, skip_errors, extensions } = restore;

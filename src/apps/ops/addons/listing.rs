@@ -42,7 +42,7 @@ pub async fn backups(ctx: &Context, name: &str) -> Outcome<Vec<DatabaseBackup>> 
     backups_of(ctx, Postgres, name).await
 }
 
-/// The same for a database of either kind.
+/// Has the location read again, and returns the backups of a Postgres or a MariaDB, which may have been deleted.
 pub(crate) async fn backups_of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Vec<DatabaseBackup>> {
     let is_answered = refresh(ctx).await.is_some();
     let (listing, warning) = current(ctx).await;

@@ -64,7 +64,7 @@ pub(super) fn listed(app: &App, live: &ReleaseSpec) -> Vec<ImageState> {
     own.into_iter().chain(of_processes).collect()
 }
 
-/// The same with the answers of the registries. One that fails costs the others nothing.
+/// The app's images, each with the answer of its registry. A failed lookup does not affect the others.
 pub(super) async fn look_up(ctx: &Context, app: &App, live: &ReleaseSpec, asker: Asker) -> Outcome<Vec<ImageState>> {
     let config = webhook::settings(ctx, asker).await?.unwrap_or_default();
     let guard = for_forge(&config, asker)?;

@@ -37,7 +37,7 @@ pub struct Listing {
     pub listed_at: Option<Timestamp>,
     /// The dumps of each database, the newest first.
     pub databases: BTreeMap<String, Vec<DatabaseBackup>>,
-    /// The same for each MariaDB.
+    /// The dumps of each MariaDB, the newest first.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub mariadbs: BTreeMap<String, Vec<DatabaseBackup>>,
     /// The log of each database that has one.

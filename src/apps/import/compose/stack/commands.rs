@@ -99,7 +99,7 @@ fn in_shell(member: &mut Member<'_, '_>, line: &str) -> Vec<String> {
     vec!["/bin/sh".into(), "-c".into(), line]
 }
 
-/// The same for its health check.
+/// Writes the member's health check, and adds the variables that its command reads to the member's `env`.
 pub(super) fn write_check(member: &mut Member<'_, '_>, variables: &mut Variables, plan: &mut Plan) {
     let (check, process) = (member.service.keys.get("healthcheck"), member.process.clone());
     let at = |key: &'static str| ["processes", process.as_str(), "healthCheck", key];

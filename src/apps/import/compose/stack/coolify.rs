@@ -18,7 +18,7 @@ const GENERATED: [(&str, &str, u32); 7] = [
     ("USER", "alphanumeric", 16),
     ("LOWERCASEUSER", "lowercase", 16),
 ];
-/// The same for Supabase's tokens, with the role that each claims.
+/// The word after `SERVICE_` for each of Supabase's tokens, and the role that the token claims.
 const TOKENS: [(&str, &str); 2] = [("SUPABASEANON", "anon"), ("SUPABASESERVICE", "service_role")];
 
 /// Whether the file begins with the comments of a template.

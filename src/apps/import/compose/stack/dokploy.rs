@@ -14,7 +14,7 @@ use crate::import::{Folder, Plan, amounts};
 const NAME: &str = "template.toml";
 /// Where the Compose file finds the template's files.
 const FILES: &str = "../files";
-/// Of what stands between `${` and `}`.
+/// The length limit of the text between `${` and `}`, in bytes.
 const LONGEST_EXPRESSION: usize = 200;
 /// Variables within variables.
 const DEEPEST: usize = 16;

@@ -156,7 +156,7 @@ impl Variables {
         Some(self.declare(name, entry))
     }
 
-    /// The same, or the default that it has in the whole file.
+    /// A variable's value, or else the default that it has in the whole file.
     pub(super) fn value_or_default(&mut self, name: &str) -> Option<String> {
         let has_default = self.shared_defaults.contains_key(name);
         self.value(name).or_else(|| has_default.then(|| self.substitute(name, 0)))

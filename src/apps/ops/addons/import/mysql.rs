@@ -28,7 +28,7 @@ enum Within {
 pub(super) struct Translator {
     /// The unfinished statement, with the comments before it.
     statement: Vec<u8>,
-    /// The same with `_` for each byte between quotes, and a space for each byte of a comment.
+    /// A copy of `statement` with `_` for each byte between quotes, and a space for each byte of a comment.
     code: Vec<u8>,
     /// The line in which the statement's code begins, once it has any.
     first_line: Option<usize>,

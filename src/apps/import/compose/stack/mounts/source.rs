@@ -10,7 +10,7 @@ use crate::import::Folder;
 pub(super) const NO_TEXT: &str =
     "this is not a text file of up to 256 KiB in this folder; add it to the process's `files`, or to an image";
 const LARGEST_FILE: usize = 256 << 10;
-/// Of one mounted folder.
+/// The most files that one mounted folder may have.
 const MOST_FILES: usize = 50;
 /// The folders of the node's own system.
 const SYSTEM: [&str; 12] = [

@@ -113,10 +113,10 @@ pub(crate) async fn restore_of(ctx: &Context, kind: AddonKind, from: &str, resto
             Reason::Refused,
             format!("the disk of the deleted database {name} still exists, and a restore never overwrites data"),
         );
-        let cure = format!(
+        let hint = format!(
             "choose another name, or get the data on that disk back with `bko-install app {verb} create {name}`"
         );
-        return Err(failure.hint(cure));
+        return Err(failure.hint(hint));
     }
     refuse_what_cannot_be_found(ctx, kind, from, backup.as_deref(), &status.backups).await?;
     refuse_what_the_location_lacks(ctx, kind, from, time).await?;

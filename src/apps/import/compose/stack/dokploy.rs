@@ -40,10 +40,10 @@ impl Template {
         }
         // Some templates declare an empty list and then add tables to it, which TOML forbids.
         let is_empty_list = |line: &str| ["mounts=[]", "domains=[]"].contains(&line.replace(' ', "").as_str());
-        let mended = Vec::from_iter(text.lines().map(|line| if is_empty_list(line) { "" } else { line })).join("\n");
-        let parsed = toml::from_str::<Value>(&text).or_else(|_| toml::from_str(&mended)).map_err(|error| {
+        let fixed = Vec::from_iter(text.lines().map(|line| if is_empty_list(line) { "" } else { line })).join("\n");
+        let parsed = toml::from_str::<Value>(&text).or_else(|_| toml::from_str(&fixed)).map_err(|error| {
             // The error's own text would show the line, which may have a secret.
-            let before = mended.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
+            let before = fixed.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
             format!("{NAME}:{}: this is not valid TOML", before.split('\n').count())
         })?;
         Ok(Some(Self(parsed)))

@@ -57,6 +57,7 @@ pub(crate) mod snapshot;
 pub mod store;
 pub(crate) mod switches;
 pub(crate) mod unsaved;
+mod unused;
 pub(crate) mod update;
 pub(crate) mod usage_report;
 pub(crate) mod variables;

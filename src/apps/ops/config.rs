@@ -12,6 +12,7 @@ use super::change::Change;
 use super::context::{Context, Outcome, outdated, usage};
 use super::follow::Goal;
 use super::hidden::{self, Hidden};
+use super::unused;
 use super::update::set_annotation;
 
 /// How many variables the subject of a release names.
@@ -57,6 +58,8 @@ pub async fn write(
     let version = store(ctx, &app, &project::config_secret(&ctx.name), changes, if_match, &marks).await?;
     let set = hidden.iter().filter(|one| changes[&one.name].is_some());
     set.for_each(|one| ctx.warn(one.as_config_var()));
+    let assigned = Vec::from_iter(changes.iter().filter(|(_, value)| value.is_some()).map(|(name, _)| name.as_str()));
+    unused::warn(ctx, &app, &assigned).await;
     let goal = Goal { is_without_effect: !hidden.is_empty() && hidden.len() == changes.len(), ..Goal::default() };
     Ok((version, Change::new(goal, |_| Ok(()))))
 }

@@ -98,6 +98,16 @@ fn variables(release: &Release) -> Vec<String> {
     release.spec.bindings.iter().flat_map(Binding::variables).chain(public).collect()
 }
 
+/// The names in each process's own `env`, a line for each process.
+fn process_variables(spec: &ReleaseSpec) -> Option<String> {
+    let lines = spec.processes.iter().filter_map(|(name, process)| {
+        let names = list(&Vec::from_iter(process.env.keys().cloned()))?;
+        Some(format!("{name}: {names}"))
+    });
+    let lines = Vec::from_iter(lines);
+    (!lines.is_empty()).then(|| lines.join(&format!("\n{:11}", "")))
+}
+
 fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsal>, exits: &[InstanceExit]) -> Outcome {
     let spec = &release.spec;
     let text = fields([
@@ -118,6 +128,7 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Add-ons", list(&Vec::from_iter(spec.bindings.iter().map(Binding::to_string)))),
         ("Restore", list(&Vec::from_iter(release.restore_points().iter().map(ToString::to_string)))),
         ("Variables", list(&variables(release))),
+        ("Env", process_variables(spec)),
         ("Added", list(&types.added)),
         ("Removed", list(&types.removed)),
         ("Exits", super::exits::field(exits, Clock::default().now())),
@@ -163,6 +174,22 @@ mod tests {
         assert_eq!(shown(Reason::Deploy, None, Some("Promote staging v2")), "Promote staging v2: Add a cart");
         assert_eq!(shown(Reason::Deploy, Some(1), Some("Add a cart")), "Add a cart");
         assert_eq!(shown(Reason::Config, Some(1), Some("Set A")), "Set A");
+    }
+
+    #[test]
+    fn a_release_lists_the_names_of_the_variables_of_each_process_and_no_value() {
+        let processes = json!({
+            "php": {"env": {"DB_HOST": "canary", "DB_PASSWORD": "${CANARY}"}},
+            "queue": {},
+            "web": {"env": {"TZ": "canary"}},
+        });
+        let processes = bko_base::json::from_value(&processes).unwrap();
+        let spec = ReleaseSpec { processes, ..ReleaseSpec::default() };
+        assert_eq!(
+            fields([("Env", process_variables(&spec))]),
+            "Env        php: DB_HOST, DB_PASSWORD\n           web: TZ"
+        );
+        assert_eq!(process_variables(&ReleaseSpec::default()), None);
     }
 
     #[test]

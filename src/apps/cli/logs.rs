@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bko_apps_core::api::ReleaseSpec;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::validate;
 use bko_apps_drains::store::wire::MAX_LINES;
@@ -24,6 +25,8 @@ use crate::ops::{Outcome, usage};
 
 /// With `--follow`, lines newer than this come from the instances, since the store may not have them yet.
 const STORE_DELAY: &str = "15s";
+/// The names by which `--process` selects the platform's own lines.
+const PLATFORM_SOURCES: [&str; 2] = ["release", "router"];
 
 #[derive(Args)]
 pub(super) struct LogsArgs {
@@ -56,7 +59,7 @@ pub(super) struct LogsArgs {
     terminal: TerminalArgs,
 }
 
-pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
+pub(super) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
     let since = args.since.as_deref().map(|text| stored::parse_time("--since", text)).transpose()?;
     let until = args.until.as_deref().map(|text| stored::parse_time("--until", text)).transpose()?;
     if let Some(name) = args.process.as_deref().and_then(respelled) {
@@ -67,6 +70,12 @@ pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
     if let Some(number) = args.build {
         let show = |line: String| cli.show(&json!({"build": number, "line": line}), &line);
         return app.build_log(number, args.follow, args.tail.or(args.num), show).await;
+    }
+    if let Some(name) = &args.process
+        && let Some(process) = resolve_host_name(app, name).await
+    {
+        cli.say(&format!("{name} runs as the process type {process}."));
+        args.process = Some(process);
     }
     let has_colour = std::io::stdout().is_terminal() && args.terminal.colour(&cli.global);
     let is_search = since.is_some() || until.is_some() || args.grep.is_some();
@@ -93,6 +102,27 @@ pub(super) async fn run(cli: &Cli, args: LogsArgs) -> Outcome {
 fn respelled(process: &str) -> Option<String> {
     let name = process.to_ascii_lowercase().replace('_', "-");
     (name != process && validate::process_type(&name).is_ok()).then_some(name)
+}
+
+/// The process type that has `name` as a further host name, as `web` has the name of its Compose service. A failed
+/// lookup finds none, so that it does not keep the logs from being shown.
+async fn resolve_host_name(app: &Backend, name: &str) -> Option<String> {
+    let status = app.info().await.ok()?.status;
+    if status.processes.contains_key(name) {
+        return None;
+    }
+    // A first deploy that has failed leaves no live release, and its logs are needed most.
+    let (release, _) = app.release(status.target_release.or(status.latest_release)?).await.ok()?;
+    process_with_host_name(&release.spec, name)
+}
+
+/// The process type whose `hostNames` have `name`, unless that already names a source of logs.
+fn process_with_host_name(release: &ReleaseSpec, name: &str) -> Option<String> {
+    if release.processes.contains_key(name) || PLATFORM_SOURCES.contains(&name) {
+        return None;
+    }
+    let found = release.processes.iter().find(|(_, process)| process.host_names.iter().any(|host| host == name));
+    found.map(|(process, _)| process.clone())
 }
 
 /// The process type and the end of the pod's name, as in the dashboard. The number in a stored name such as `web.2` is
@@ -150,7 +180,7 @@ async fn search(
 
 /// What `--process` can name today: the app's process types and add-ons, and the platform's own sources.
 async fn source_names(app: &Backend) -> Outcome<BTreeSet<String>> {
-    let mut names = BTreeSet::from(["release", "router"].map(String::from));
+    let mut names = BTreeSet::from(PLATFORM_SOURCES.map(String::from));
     names.extend(app.info().await?.status.processes.into_keys());
     let addons = app.addons().await?.into_iter();
     names.extend(
@@ -183,6 +213,17 @@ mod tests {
         assert_eq!(respelled("php_app").as_deref(), Some("php-app"));
         assert_eq!(respelled("Web").as_deref(), Some("web"));
         assert!(["php-app", "a/b", "_", ""].into_iter().all(|name| respelled(name).is_none()));
+    }
+
+    #[test]
+    fn the_name_of_a_compose_service_selects_the_process_that_runs_it() {
+        let processes = json!({"php": {}, "web": {"hostNames": ["nginx", "router", "web"]}});
+        let processes = bko_base::json::from_value(&processes).unwrap();
+        let release = ReleaseSpec { processes, ..ReleaseSpec::default() };
+        assert_eq!(process_with_host_name(&release, "nginx").as_deref(), Some("web"));
+        for name in ["web", "php", "router", "db"] {
+            assert_eq!(process_with_host_name(&release, name), None, "{name}");
+        }
     }
 
     #[test]

@@ -28,7 +28,7 @@ use crate::ops::exec::Channels;
 /// The hint for an import whose end is not known.
 pub(crate) const ALL_OR_NOTHING: &str = "the import is one transaction, so the database has either all of the dump or none of it; check which, and \
          try again if needed";
-/// The hint for an import into a MariaDB whose end is not known.
+/// The hint for an import into a MariaDB that has failed, or whose end is not known.
 pub(crate) const EMPTY_OR_PARTIAL: &str = "MariaDB cannot take back a part of an import, so the database is emptied \
     again once a load has failed; fix the cause and import the dump again, with --replace if the database is \
     not empty";

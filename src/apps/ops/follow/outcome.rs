@@ -114,13 +114,13 @@ mod tests {
 
     #[test]
     fn a_scale_that_falls_short_names_its_one_cause() {
-        let told = |has, replicas, volume: Option<&str>| {
+        let message = |has, replicas, volume: Option<&str>| {
             let settings = Process { replicas: Some(replicas), ..Process::default() };
             unscaled("web", has, 3, Some(&settings), volume.map(str::to_owned))
         };
         let want = "web has 1 instance, not 3: its volume data is not shared, so only one instance can mount it";
-        assert_eq!(told(1, 3, Some("data")), want);
-        assert_eq!(told(2, 3, None), "web has 2 instances, not 3: the project's quota allows no more");
-        assert_eq!(told(4, 4, None), "web has 4 instances, not 3: a later request set another number");
+        assert_eq!(message(1, 3, Some("data")), want);
+        assert_eq!(message(2, 3, None), "web has 2 instances, not 3: the project's quota allows no more");
+        assert_eq!(message(4, 4, None), "web has 4 instances, not 3: a later request set another number");
     }
 }

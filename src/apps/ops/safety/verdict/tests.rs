@@ -116,8 +116,8 @@ fn the_archive_is_not_safe_while_data_or_its_backups_are_newer() {
     ] {
         let conditions = [condition::new(BACKUPS, true, "Scheduled", "", None, hour(scheduled))];
         let backups = [json!({"name": "b", "phase": "Proved", "startedAt": hour(first_backup)})];
-        let told = json!({"conditions": conditions, "backups": backups, "lastGoodBackup": hour(4)});
-        let mut volume: Volume = object(&json!({"size": "1Gi", "backups": {"enabled": enabled}}), &told);
+        let volume_status = json!({"conditions": conditions, "backups": backups, "lastGoodBackup": hour(4)});
+        let mut volume: Volume = object(&json!({"size": "1Gi", "backups": {"enabled": enabled}}), &volume_status);
         volume.metadata.creation_timestamp = Some(Time(hour(created)));
         let data = [judge(None, 5).backup_source(DataKind::Volume, &BackupSource::from(&volume))];
         let piece = archive(Some(&status), &data, false, hour(5));

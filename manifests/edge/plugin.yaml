@@ -59,11 +59,12 @@ data:
     }
 ---
 # Traefik's forwardAuth asks about each request. This plugin decides nothing: it stands before and after that check, and
-# repeats for half a second what the console has said of the same credentials.
+# repeats for half a second what the console has said of the same credentials. It also removes those spellings of forged
+# headers that the list of the middleware `strip` cannot hold.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: passes-v1
+  name: passes-v2
   namespace: bko-apps-edge
 data:
   .traefik.yml: |
@@ -79,6 +80,7 @@ data:
     import (
       "context"
       "net/http"
+      "regexp"
       "strconv"
       "strings"
       "sync"
@@ -92,7 +94,12 @@ data:
       mostPasses = 2048
       // Of a request's credentials and address together. The console has limits of its own for longer ones.
       longest = 8192
+      // The punctuation that a header's name may have beside - _ and . Some servers read each of these as _ too.
+      unusual = "!#$%&'*+^`|~"
     )
+
+    // The families of the headers that `strip` removes or Traefik sets, with any separator.
+    var guarded = regexp.MustCompile(`(?i)^(x[\W_](shpyrd|forwarded|original|rewrite|real)[\W_]|script\Wname$|path\Winfo$)`)
 
     // Recall has Credentials, the headers that the check judges. Note has Replaced, those that the check sets or removes.
     type Config struct {
@@ -146,6 +153,11 @@ data:
 
     func recall(check http.Handler, router string, credentials []string) http.HandlerFunc {
       return func(w http.ResponseWriter, r *http.Request) {
+        for name := range r.Header {
+          if strings.ContainsAny(name, unusual) && guarded.MatchString(name) {
+            delete(r.Header, name)
+          }
+        }
         // No header has a line break.
         key, uri := router+r.Host, r.URL.RequestURI()
         for _, name := range credentials {

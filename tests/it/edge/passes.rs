@@ -27,6 +27,7 @@ use crate::{reserved, until};
 const LIFETIME: Duration = Duration::from_millis(500);
 const ANA: (&str, &str) = ("cookie", "session=ana");
 const CROWD: usize = 16;
+const SHOWN: &str = "shown";
 
 struct Console {
     connections: Mutex<BTreeSet<SocketAddr>>,
@@ -62,10 +63,10 @@ async fn check(
     }
 }
 
-/// The headers that name or prove a visitor.
+/// The headers that name or prove a visitor, and those with the value [`SHOWN`].
 async fn app(headers: HeaderMap) -> Json<BTreeMap<String, String>> {
     let counts = |name: &str| name.contains("shpyrd") || ["cookie", "authorization"].contains(&name);
-    let seen = headers.iter().filter(|(name, _)| counts(name.as_str()));
+    let seen = headers.iter().filter(|(name, value)| counts(name.as_str()) || value.as_bytes() == SHOWN.as_bytes());
     Json(seen.map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned())).collect())
 }
 
@@ -92,7 +93,7 @@ impl Edge {
         tokio::spawn(async { axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>()).await });
 
         let (rendered, folder, (_held, address)) = (apps(&[]), tempfile::tempdir().unwrap(), reserved());
-        for (name, module) in [("request-headers-v1", "requestheaders"), ("passes-v1", "passes")] {
+        for (name, module) in [("request-headers-v1", "requestheaders"), ("passes-v2", "passes")] {
             let source = folder.path().join("plugins-local/src/shpyrd.io").join(module);
             std::fs::create_dir_all(&source).unwrap();
             for (name, text) in body(&rendered, &format!("ConfigMap bko-apps-edge/{name}"))["data"].as_object().unwrap()
@@ -183,6 +184,27 @@ async fn a_pass_is_repeated_only_for_its_host_and_credentials_and_not_for_long()
     edge.console.refuses.store(true, Ordering::SeqCst);
     tokio::time::sleep(LIFETIME).await;
     assert_eq!(edge.ask("shop", "/", &[ANA]).await, 403);
+}
+
+#[tokio::test]
+#[ignore = "needs root and Traefik; run make test"]
+async fn behind_the_sign_in_no_punctuation_disguises_a_removed_header() {
+    let edge = Edge::start().await;
+    let dynamic = file(&apps(&[]), "dynamic.yaml");
+    let listed = dynamic["http"]["middlewares"]["strip"]["headers"]["customRequestHeaders"].as_object().unwrap();
+    let mut names = BTreeSet::from_iter(listed.keys().map(|name| name.to_lowercase().replace(['-', '_', '.'], "~")));
+    for mark in "!#$%&'*+^`|~".chars() {
+        names.extend([format!("X{mark}Shpyrd_User"), format!("X-Shpyrd{mark}Roles")]);
+    }
+    names.extend(["api_key", "x~own"].map(String::from));
+    let anonymous = Vec::from_iter(names.iter().map(|name| (name.as_str(), SHOWN)));
+    let signed_in = [anonymous.as_slice(), &[ANA]].concat();
+
+    let mut want = json!({"api_key": SHOWN, "x~own": SHOWN});
+    assert_eq!(edge.ask("open", "/", &anonymous).await, want);
+    want["x-shpyrd-user"] = json!("shop session=ana");
+    // Some of these are checked, and the others have a pass.
+    assert!(edge.questions("shop", "/", &signed_in, want).await < 20);
 }
 
 #[tokio::test]

@@ -177,7 +177,8 @@ fn network_policies_follow_those_of_the_farm() {
         previews["podSelector"]["matchLabels"],
         json!({"buildkit-operator.socialgouv.github.io/preview": "true"})
     );
-    assert_eq!((&previews["ingress"], &previews["egress"]), (&daemons["ingress"], &json!([daemons["egress"][0]])));
+    let to_images = json!([{"to": daemons["egress"][0]["to"], "ports": [{"port": 5000, "protocol": "TCP"}]}]);
+    assert_eq!((&previews["ingress"], &previews["egress"]), (&daemons["ingress"], &to_images));
 }
 
 #[test]

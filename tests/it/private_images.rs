@@ -56,6 +56,23 @@ fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
 }
 
 #[test]
+fn the_daemon_of_a_preview_reaches_the_relay_only_if_the_default_builder_comes_from_there() {
+    let (mirror, login) = ("images.registry=r.example", "imagePullSecrets=login");
+    for (set, want) in [
+        (&["apps.privateImages.list=r.example/team/postgres:17"][..], false),
+        (&[mirror, login], true),
+        (&[mirror, login, "apps.registry.external=r.example/apps"], false),
+    ] {
+        let rendered = apps(set);
+        let reaches = |policy: &str| {
+            let spec = &body(&rendered, &format!("NetworkPolicy buildkit-builds/{policy}"))["spec"];
+            list(&spec["egress"][0]["ports"]).any(|open| open["port"] == 5001)
+        };
+        assert_eq!(["bko-apps-previews", "bko-apps-daemons"].map(reaches), [want, true], "{set:?}");
+    }
+}
+
+#[test]
 fn an_upgrade_neither_renames_images_nor_adds_ours_to_the_pods_of_apps() {
     let bundle = PLATFORM.bundle().unwrap();
     let server = json!({

@@ -7,7 +7,7 @@ use bko_base::json;
 use super::context::{Pass, State, Step, Stop, ask, hash};
 use super::{ImageQuery, Observed, Question, Unavailable, Write, connection, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
-use crate::config::{Config, REGISTRY};
+use crate::config::{Config, REGISTRY, STORE};
 use crate::connection::{SOURCE, follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
 use crate::marker::{BUILD_STATE, BUILD_WAITS, Subject};
@@ -96,8 +96,12 @@ pub(super) fn look_up_all(pass: &Pass<'_>, queries: &[ImageQuery]) -> Step<Vec<R
     if open.is_empty() { Ok(answers) } else { ask(Question::Images(open.into_values().collect())) }
 }
 
-/// A node that has another project's image would run it without asking the registry.
+/// A node that has another project's image would run it without asking the registry. And the relay, which has the
+/// address of the source store, gives the platform's private images to any node.
 fn refusal(pass: &Pass<'_>, reference: &str) -> Option<Unavailable> {
+    if pass.preview.is_some() && credentials::registry_of(reference) == STORE.trim_start_matches("https://") {
+        return Some(Unavailable::Missing("a preview cannot run a private image of the platform".into()));
+    }
     let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
     let is_foreign = path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path));
     is_foreign.then(|| Unavailable::Missing("the image belongs to another project".into()))

@@ -55,6 +55,21 @@ fn the_preview_of_an_internal_app_has_no_route_whatever_its_spec_says() {
     assert!(world.routed("Ingress").is_null());
 }
 
+#[test]
+fn a_preview_runs_no_image_of_the_relay() {
+    for (name, is_preview) in [("registry", false), ("registry", true), ("Registry", true)] {
+        let relayed = format!("{name}.bko-apps.svc:5001/14d162a9/postgres:17");
+        let mut world = World::new("edge", json!({"processes": {"db": {"image": relayed}}}));
+        if is_preview {
+            make_preview(&mut world);
+        }
+        world.run();
+        let status = world.status();
+        let is_refused = status.conditions.iter().any(|one| one.message.contains("a private image of the platform"));
+        assert_eq!((is_refused, status.latest_release.is_none()), (is_preview, is_preview), "{status:?}");
+    }
+}
+
 fn set_database(world: &mut World, phase: &str, reason: &str) {
     let status = &mut world.addons.values_mut().flatten().next().unwrap().status;
     status.phase = Some(phase.into());

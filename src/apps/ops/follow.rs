@@ -1,6 +1,7 @@
 //! Follows a request to what runs. Shell.
 
 mod audience;
+mod endings;
 mod handle;
 mod outcome;
 mod output;
@@ -16,6 +17,7 @@ use bko_apps_core::api::{
 };
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
+use futures::StreamExt as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -112,11 +114,16 @@ impl Request {
     /// The same, and `advise` gets the [`advice`](Self::advice) whenever that is new.
     pub async fn follow_advising(&mut self, mut advise: impl FnMut(String)) -> Outcome<Report> {
         let (mut heard, mut running, mut advice) = (instant(), None, String::new());
+        let mut endings = endings::watch(&self.ctx);
         loop {
             if std::mem::replace(&mut advice, self.advice()) != advice {
                 advise(advice.clone());
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            // The watch only shortens a pause, and holds no connection until the request has made a release.
+            tokio::select! {
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
+                _ = endings.next(), if self.types.is_some() => {}
+            }
             let app = match self.ctx.get::<App>(&self.ctx.name).await {
                 Ok(app) => app.ok_or_else(|| because(Reason::NotFound, "the app was deleted"))?,
                 Err(failure) if heard.elapsed() > 5 * SILENCE_TIMEOUT => return Err(failure),

@@ -27,6 +27,9 @@ use super::event::Event;
 
 /// Between two looks at something that is waited for.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The first pauses of [`until`] are shorter, since the controller answers most requests within that time.
+const SHORT_PAUSES: usize = 20;
+const SHORT_PAUSE: Duration = Duration::from_millis(25);
 /// How long the controller, or the API server, may stay silent.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -246,12 +249,12 @@ pub(super) async fn unless_unknown<T>(
 
 /// Looks until there is something, through errors, as long as the controller may take.
 pub(super) async fn until<T, F: Future<Output = Outcome<Option<T>>>>(look: impl Fn() -> F) -> Outcome<T> {
-    let start = instant();
+    let (start, mut short_pauses) = (instant(), std::iter::repeat_n(SHORT_PAUSE, SHORT_PAUSES));
     loop {
         match look().await {
             Ok(Some(found)) => return Ok(found),
             last if start.elapsed() > SILENCE_TIMEOUT => return Err(last.err().unwrap_or_else(unanswered)),
-            _ => tokio::time::sleep(POLL_INTERVAL).await,
+            _ => tokio::time::sleep(short_pauses.next().unwrap_or(POLL_INTERVAL)).await,
         }
     }
 }
@@ -331,6 +334,19 @@ mod tests {
             let said = format!("cannot write: the API server responded with {code}: {message}");
             let problem = failure.into_problem();
             assert_eq!((problem.reason, problem.error), (want, said));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_looks_often_at_first_and_then_at_the_usual_interval() {
+        for (needed, millis) in [(1, 0), (3, 50), (21, 500), (25, 1500)] {
+            let (start, looks) = (tokio::time::Instant::now(), std::cell::Cell::new(0));
+            let look = || {
+                looks.set(looks.get() + 1);
+                std::future::ready(Ok((looks.get() == needed).then_some(())))
+            };
+            until(look).await.unwrap();
+            assert_eq!(start.elapsed(), Duration::from_millis(millis), "{needed} looks");
         }
     }
 

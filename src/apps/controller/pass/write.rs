@@ -11,14 +11,27 @@ use bko_runtime::writer::{Failure, Writer};
 use serde_json::Value;
 
 use super::{Pass, Stop};
+use crate::caches::Caches;
 use crate::context::Context;
 
-/// How often, and at which interval, a cache is asked whether it shows a write.
-const CACHE_POLLS: usize = 200;
+/// How often, and at which longest interval, the caches are asked whether they show the writes of a plan.
+const CACHE_POLLS: u64 = 200;
 const CACHE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Pass<'_> {
+    /// Only the next plan needs the caches to show these writes, so no write waits for the one before it to get there.
     pub(super) async fn write(&mut self, plan: &Plan) -> Result<(), Stop> {
+        let mut made = Vec::new();
+        let outcome = self.send(plan, &mut made).await;
+        await_caches(&self.context.caches, &made).await;
+        for (write, answer) in &made {
+            self.take_in(write, answer);
+        }
+        outcome
+    }
+
+    /// Sends the writes in order, until one fails. Those that succeed are added to `made`.
+    async fn send<'p>(&mut self, plan: &'p Plan, made: &mut Vec<(&'p Write, Answer)>) -> Result<(), Stop> {
         for write in &plan.writes {
             let (verb, kind, name) = (write.verb(), write.kind(), write.name());
             let sent = self.writer().send(write).await;
@@ -29,7 +42,7 @@ impl Pass<'_> {
                     if let Some(Ok(app)) = (kind == "App").then(|| answer.decode()) {
                         self.app = app;
                     }
-                    self.take_in(write, &answer).await;
+                    made.push((write, answer));
                 }
                 Err(error) if matches!(write, Write::Event(_)) => tracing::debug!(%error, "an Event is lost"),
                 Err(error) => {
@@ -46,14 +59,8 @@ impl Pass<'_> {
     }
 
     /// Sees to it that the next plan knows of a write.
-    async fn take_in(&mut self, write: &Write, answer: &Answer) {
+    fn take_in(&mut self, write: &Write, answer: &Answer) {
         let (caches, sent) = (&self.context.caches, write.object());
-        for _ in 0..CACHE_POLLS {
-            if caches.lags(sent) != Some(true) {
-                break;
-            }
-            tokio::time::sleep(CACHE_POLL_INTERVAL).await;
-        }
         let written: Value = answer.decode().unwrap_or_default();
         self.reading.take_if(|reading| match (write, caches.lags(sent)) {
             (Write::Event(_), _) => false,
@@ -95,5 +102,37 @@ impl Pass<'_> {
             Failure::Invalid(why) | Failure::Denied(why) => refused(write.failure(why)),
             Failure::Broken(_) | Failure::Unanswered => Stop::Failed(write.failure(error)),
         }
+    }
+}
+
+/// Waits until the caches show all these writes, or for about a second. The first pauses are the shortest.
+async fn await_caches(caches: &Caches, made: &[(&Write, Answer)]) {
+    for poll in 1..=CACHE_POLLS {
+        if !made.iter().any(|(write, _)| caches.lags(write.object()) == Some(true)) {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(poll).min(CACHE_POLL_INTERVAL)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_apps_core::config::Config;
+    use futures::FutureExt as _;
+    use serde_json::json;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_writes_of_a_plan_share_one_wait_for_caches_that_lag() {
+        let caches = Caches::new(&Config::default(), false);
+        let writes = [("Secret", "a"), ("Service", "a"), ("Service", "b"), ("Deployment", "a")].map(|(kind, name)| {
+            Write::Create(json!({"kind": kind, "metadata": {"name": name, "namespace": "app-shop"}}))
+        });
+        let made = writes.each_ref().map(|write| (write, Answer::default()));
+        assert!(await_caches(&caches, &made[..1]).now_or_never().is_some(), "Secrets have no cache");
+        assert!(timeout(Duration::from_millis(900), await_caches(&caches, &made)).await.is_err());
+        assert!(timeout(Duration::from_millis(1100), await_caches(&caches, &made)).await.is_ok());
     }
 }

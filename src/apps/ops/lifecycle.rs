@@ -9,6 +9,7 @@ use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::{edge, project, root};
 use bko_base::names::INSTALLER_MANAGER;
 use bko_base::object::{Live, ObjectId};
+use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{
@@ -137,6 +138,8 @@ pub(crate) async fn furnish(ctx: &Context, config: &Config) -> Outcome {
     let found = namespace(ctx).await?.unwrap_or_default();
     let quota = own_quota(&found).unwrap_or_else(|| config.quota.clone());
     let allows_root = found.labels().get(root::ENFORCE).is_some_and(|level| level == "baseline");
+    // The namespace comes first, and a binding needs its Role.
+    let mut rounds: [Vec<Value>; 3] = Default::default();
     for mut object in project::objects(&ctx.name, &Config { quota, ..config.clone() }) {
         if allows_root && Live(&object).kind() == Some("Namespace") {
             [root::ENFORCE, root::WARN].iter().for_each(|key| object["metadata"]["labels"][key] = json!("baseline"));
@@ -146,7 +149,16 @@ pub(crate) async fn furnish(ctx: &Context, config: &Config) -> Outcome {
                 object["metadata"]["labels"][key] = json!(value);
             }
         }
-        apply(ctx, &object).await?;
+        let round = match Live(&object).kind() {
+            Some("Namespace") => 0,
+            Some("RoleBinding") => 2,
+            _ => 1,
+        };
+        rounds[round].push(object);
+    }
+    for objects in &rounds {
+        let requests = Vec::from_iter(objects.iter().map(|object| apply(ctx, object)));
+        join_all(requests).await.into_iter().collect::<Outcome>()?;
     }
     Ok(())
 }
@@ -276,7 +288,62 @@ fn stands_for(owner: &OwnerReference, kind: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Arc, Mutex};
+    use std::time::Duration;
+
+    use bko_runtime::lock;
+    use http::{Method, StatusCode, Uri};
+
     use super::*;
+
+    /// Furnishes a new project while each write takes a second, and those of the plural `forbidden` are refused.
+    /// Returns the plurals of the writes, with the second in which each began.
+    async fn furnished(forbidden: &'static str) -> (Outcome, Vec<(u64, String)>) {
+        #[expect(clippy::disallowed_methods, reason = "the test's clock is paused")]
+        let start = tokio::time::Instant::now();
+        let writes = Arc::new(Mutex::new(Vec::new()));
+        let log = writes.clone();
+        let answer = move |method: Method, uri: Uri, body: String| {
+            let log = log.clone();
+            async move {
+                if method == Method::GET {
+                    return (StatusCode::NOT_FOUND, json!({"code": 404, "reason": "NotFound"}).to_string());
+                }
+                let plural = uri.path().rsplit('/').nth(1).unwrap().to_owned();
+                let is_forbidden = plural == forbidden;
+                lock(&log).push((start.elapsed().as_secs(), plural));
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                if is_forbidden {
+                    return (StatusCode::FORBIDDEN, json!({"code": 403, "message": "no"}).to_string());
+                }
+                (StatusCode::OK, body)
+            }
+        };
+        let ctx =
+            Context::new(kube::Client::new(axum::Router::<()>::new().fallback(answer), ""), "shop", drop).unwrap();
+        let outcome = furnish(&ctx, &Config { network_policy: true, ..Config::default() }).await;
+        let mut writes = lock(&writes).clone();
+        writes.sort();
+        writes.dedup();
+        (outcome, writes)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_project_is_furnished_in_three_rounds_and_bindings_follow_their_roles() {
+        let (outcome, writes) = furnished("none").await;
+        outcome.unwrap();
+        let want =
+            [(0, "namespaces"), (1, "networkpolicies"), (1, "resourcequotas"), (1, "roles"), (2, "rolebindings")];
+        assert_eq!(writes, want.map(|(second, plural)| (second, plural.to_owned())));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_network_policy_fails_the_project_before_anything_is_bound() {
+        let (outcome, writes) = furnished("networkpolicies").await;
+        let error = outcome.unwrap_err().into_problem().error;
+        assert!(error.starts_with("cannot apply NetworkPolicy bko.deny: "), "{error}");
+        assert!(writes.iter().all(|(_, plural)| plural != "rolebindings"), "{writes:?}");
+    }
 
     #[tokio::test]
     async fn the_jobs_of_a_rehearsal_or_a_volume_backup_do_not_block_deleting_the_data() {

@@ -9,6 +9,7 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::credentials::{Login, SECRET as CREDENTIALS};
 use bko_apps_core::{project, public_ports, root};
 use bko_workload::fields::MetadataExt as _;
+use futures::future::join_all;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::ResourceExt as _;
@@ -21,27 +22,36 @@ use super::patch_namespace;
 use crate::ops::context::{Context, Kind, Outcome, ask, unless, unless_unknown};
 use crate::ops::{addons, cache, credentials};
 
-/// All that the namespace shows without its App.
+/// All that the namespace shows without its App. It reads four things at a time, since each request that is under way
+/// needs a connection of its own.
 pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found> {
-    let (secrets, claims) = (list::<Secret>(ctx).await?, list::<PersistentVolumeClaim>(ctx).await?);
-    let config = ctx.get::<Secret>(&project::config_secret(&ctx.name)).await?.and_then(|secret| secret.data);
-    let mut volumes = BTreeSet::from_iter(names(&list::<Volume>(ctx).await?));
+    let config_secret = project::config_secret(&ctx.name);
+    let (secrets, claims, config, volumes) = tokio::join!(
+        list::<Secret>(ctx),
+        list::<PersistentVolumeClaim>(ctx),
+        ctx.get::<Secret>(&config_secret),
+        list::<Volume>(ctx),
+    );
+    let (secrets, claims, config) = (secrets?, claims?, config?.and_then(|secret| secret.data));
+    let mut volumes = BTreeSet::from_iter(names(&volumes?));
     volumes.extend(claims.iter().filter_map(|claim| claim.label(label::VOLUME)).map(str::to_owned));
     let addons = addons(ctx).await?;
     let mut addon_data = BTreeSet::from_iter(secrets.iter().chain(&claims).filter_map(addon_of));
     addon_data.retain(|name| !addons.contains(name));
+    let (id, bindings, drains, logins) =
+        tokio::join!(cache::kept_id(ctx), role_bindings(ctx), list::<LogDrain>(ctx), credentials::stored(ctx));
     let name_of = |login: &Login| format!("{} {}", login.kind.name(), login.host());
     Ok(Found {
-        has_id: cache::kept_id(ctx).await?.is_some(),
+        has_id: id?.is_some(),
         config_vars: config.into_iter().flat_map(BTreeMap::into_keys).collect(),
         volumes: volumes.into_iter().collect(),
         addons,
         addon_data: addon_data.into_iter().collect(),
         has_backup_key: names(&secrets).iter().any(|name| name == SEED_SECRET),
         secrets: names(secrets.iter().filter(|secret| is_other_secret(ctx, secret))),
-        role_bindings: role_bindings(ctx).await?,
-        drains: names(&list::<LogDrain>(ctx).await?),
-        credentials: credentials::stored(ctx).await?.iter().map(name_of).collect(),
+        role_bindings: bindings?,
+        drains: names(&drains?),
+        credentials: logins?.iter().map(name_of).collect(),
         may_be_root: may_be_root(namespace),
         ports: public_ports::grants(&namespace.metadata).keys().map(ToString::to_string).collect(),
         ..Found::default()
@@ -102,10 +112,11 @@ async fn delete<K: Kind>(ctx: &Context, name: &str) -> Outcome {
 }
 
 async fn addons(ctx: &Context) -> Outcome<Vec<String>> {
+    let requests = AddonKind::ALL.map(|kind| list_at(ctx, addons::api(ctx, kind), kind.plural()));
+    let lists = join_all(requests).await;
     let mut all = Vec::new();
-    for kind in AddonKind::ALL {
-        let objects = list_at(ctx, addons::api(ctx, kind), kind.plural()).await?;
-        all.extend(names(&objects).iter().map(|name| format!("{kind} {name}")));
+    for (kind, objects) in AddonKind::ALL.into_iter().zip(lists) {
+        all.extend(names(&objects?).iter().map(|name| format!("{kind} {name}")));
     }
     Ok(all)
 }
@@ -136,4 +147,35 @@ fn is_other_secret(ctx: &Context, secret: &ObjectMeta) -> bool {
     let is_known =
         [config.as_str(), project::PULL_SECRET, project::PUSH_SECRET, SEED_SECRET, listing::SECRET].contains(&name);
     !is_known && addon_of(secret).is_none() && secret.owner_references.iter().flatten().next().is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use http::{StatusCode, Uri};
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_namespace_is_read_in_three_rounds_and_each_list_keeps_its_kind() {
+        let answer = |uri: Uri| async move {
+            sleep(Duration::from_secs(1)).await;
+            match uri.path().rsplit_once("/app-shop/").unwrap().1 {
+                one if one.contains('/') => {
+                    (StatusCode::NOT_FOUND, json!({"code": 404, "reason": "NotFound"}).to_string())
+                }
+                plural => {
+                    (StatusCode::OK, json!({"metadata": {}, "items": [{"metadata": {"name": plural}}]}).to_string())
+                }
+            }
+        };
+        let ctx =
+            Context::new(kube::Client::new(axum::Router::<()>::new().fallback(answer), ""), "shop", drop).unwrap();
+        let found = timeout(Duration::from_millis(3500), find(&ctx, &Namespace::default())).await.unwrap().unwrap();
+        assert_eq!(found.addons, AddonKind::ALL.map(|kind| format!("{kind} {}", kind.plural())));
+        let lists = [found.volumes, found.secrets, found.role_bindings, found.drains];
+        assert_eq!(lists, [["volumes"], ["secrets"], ["rolebindings"], ["logdrains"]]);
+    }
 }

@@ -12,8 +12,8 @@ use super::context::{Pass, State, Step, Stop};
 use super::stopped_writers::Stops;
 use super::{
     Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, exits, held_release,
-    kept_images, new_volumes, openness, order, rehearsal_request, rehearsals, releases, restored, rollback, rollout,
-    route, scaling, schedules, standby, status, support, volumes, workloads,
+    kept_images, new_volumes, openness, order, process_secrets, rehearsal_request, rehearsals, releases, restored,
+    rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -112,24 +112,26 @@ fn end_with_rollout(pass: &mut Pass<'_>) {
 /// Commits the count of a release, together with the next decision if that is due.
 ///
 /// A controller that has read an outdated App gets no further than this. So nothing is written before the count but
-/// the release's Secret, which follows from the Release alone.
+/// the Secrets of the release and of its processes, which follow from the Release alone.
 fn store_count(pass: &mut Pass<'_>, release: &Release) -> Stop {
-    // What was refused may be that Secret.
+    // What was refused may be one of those Secrets.
     let is_refused = condition::find(&pass.status.conditions, READY).is_some_and(|it| it.reason == "WriteRefused");
     if is_refused || !release.phase().is_under_way() {
         return Stop::Commit;
     }
     status::note(pass, rollout::preparing(release.spec.number));
-    let (counted, name) = (pass.status.clone(), release.spec.env_secret.as_str());
+    let counted = pass.status.clone();
     if let Err(stop @ (Stop::Ask(_) | Stop::Commit)) = steps(pass) {
         return stop;
     }
     pass.status = counted;
-    let is_secret = |write: &&Write| write.kind() == "Secret" && write.name() == name;
-    match pass.plan.writes.iter().find(is_secret) {
-        Some(write @ Write::Create(_)) => Stop::Change(vec![write.clone()]),
-        _ => Stop::Commit,
-    }
+    let mut names = vec![release.spec.env_secret.as_str()];
+    names.extend(process_secrets::names(&release.spec).map(|(_, name)| name));
+    let is_secret = |write: &&Write| write.kind() == "Secret" && names.contains(&write.name());
+    let writes = Vec::from_iter(pass.plan.writes.iter().filter(is_secret).cloned());
+    // One that has to be deleted first waits for the count.
+    let only_creates = writes.iter().all(|write| matches!(write, Write::Create(_)));
+    if writes.is_empty() || !only_creates { Stop::Commit } else { Stop::Change(writes) }
 }
 
 fn steps(pass: &mut Pass<'_>) -> Step {

@@ -105,7 +105,7 @@ pub(super) fn named(pass: &Pass<'_>, mut spec: ReleaseSpec, environment: &Enviro
 }
 
 /// Each process of a release that has a Secret, with its name.
-fn names(spec: &ReleaseSpec) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn names(spec: &ReleaseSpec) -> impl Iterator<Item = (&str, &str)> {
     spec.resolved.iter().filter_map(|(process, resolved)| Some((process.as_str(), resolved.secret.as_deref()?)))
 }
 

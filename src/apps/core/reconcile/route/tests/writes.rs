@@ -35,6 +35,37 @@ fn a_deploy_writes_four_times_before_its_deployment_and_lists_no_pods() {
     assert_eq!(world.observed.releases[1].phase(), ReleasePhase::RollingOut);
 }
 
+/// An app whose second Release has just been created, with two processes that have a Secret each.
+fn with_new_stack() -> World {
+    let mut world = running();
+    let process = json!({"image": "db:1", "env": {"PASSWORD": "${KEY:-none}"}});
+    world.edit(json!({"processes": {"db": process, "replica": process}}));
+    for _ in 0..8 {
+        if world.observed.releases.len() < 2 {
+            step(&mut world);
+        }
+    }
+    assert_eq!((world.observed.releases.len(), world.status().latest_release), (2, Some(1)));
+    world
+}
+
+#[test]
+fn a_stack_gets_all_its_secrets_and_then_its_count_and_its_target_in_one_write() {
+    let mut world = with_new_stack();
+    assert_eq!(step(&mut world), ["Secret"; 3]);
+    assert_eq!(step(&mut world), ["App"]);
+    assert_eq!((world.status().latest_release, world.status().target_release), (Some(2), Some(2)));
+}
+
+#[test]
+fn no_secret_is_replaced_before_the_count() {
+    let mut world = with_new_stack();
+    let name = world.observed.releases[1].spec.resolved["db"].secret.clone().unwrap();
+    world.put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}));
+    assert_eq!(step(&mut world), ["App"]);
+    assert_eq!((world.status().latest_release, world.status().target_release), (Some(2), Some(1)));
+}
+
 #[test]
 fn a_deployment_that_is_changed_again_and_again_holds_back_no_status() {
     let mut world = running();

@@ -334,14 +334,18 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     rollout::preparing(number)
 }
 
-/// A node has the pull secrets of the pods that it runs. A pod with a volume may end before its successor is made.
+/// A node has the pull secrets of the pods that it runs. A pod with a volume may end before its successor is made, and
+/// so do the pods of an app that sleeps.
 fn may_be_first_on_its_node(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
     let live = pass.release(pass.status.live_release);
     let has_new_secret =
         live.is_none_or(|live| live.spec.pull_secret != spec.pull_secret) && spec.pull_secret.is_some();
     let has_volume = spec.processes.values().any(|process| !process.volumes.is_empty());
     let runs = |object: &Value| object["kind"] == "Deployment" && object["status"]["readyReplicas"].as_u64() > Some(0);
-    has_new_secret || has_volume || pass.observed.nodes > 1 || !pass.observed.objects.iter().any(|object| runs(object))
+    let web = pass.app.spec.processes.get(validate::WEB);
+    let may_sleep = pass.preview.is_some() || web.is_some_and(|web| web.sleep.is_some());
+    let is_running = pass.observed.objects.iter().any(|object| runs(object));
+    has_new_secret || has_volume || may_sleep || pass.observed.nodes > 1 || !is_running
 }
 
 fn public_variables(pass: &Pass<'_>, spec: &ReleaseSpec) -> Vec<String> {

@@ -3,6 +3,9 @@
 //! A node may read a Secret once the API server has noted that a pod of that node names it, and the kubelet may ask
 //! sooner. It then pulls without the Secret, is refused, and backs off for ten seconds. For a volume it asks until it has
 //! the Secret, and volumes come before the pull. They cost each start a third of a second, so not every pod gets this one.
+//!
+//! An image that is already on the node does not help. From Kubernetes 1.35, the kubelet pulls it again for a pod that
+//! lacks the credentials with which it was pulled.
 
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{World, image};
+use crate::preview::Terms;
 
 fn volumes(world: &World) -> Value {
     world.object("Deployment", "shop-web")["spec"]["template"]["spec"]["volumes"].clone()
@@ -57,4 +58,20 @@ fn a_pod_with_a_volume_waits_since_the_one_before_it_has_ended() {
     );
     deploy(&mut world, "2");
     assert_eq!((world.status().live_release, &volumes(&world)[1]["name"]), (Some(2), &json!("bko-pull")));
+}
+
+#[test]
+fn an_app_that_may_sleep_waits_from_its_next_release_on() {
+    let with_sleep: fn(&mut World) = |world| world.edit(json!({"processes": {"web": {"sleep": {"after": "10s"}}}}));
+    let as_preview: fn(&mut World) =
+        |world| Terms { sleep_after: "10s".into(), ..Terms::default() }.write(&mut world.observed.app);
+    for let_sleep in [with_sleep, as_preview] {
+        let mut world = World::running(json!({}));
+        deploy(&mut world, "2");
+        let_sleep(&mut world);
+        world.run();
+        assert_eq!((world.status().latest_release, volumes(&world)), (Some(2), Value::Null), "nothing restarts");
+        deploy(&mut world, "3");
+        assert_eq!((world.status().live_release, &volumes(&world)[0]["name"]), (Some(3), &json!("bko-pull")));
+    }
 }

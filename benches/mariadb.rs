@@ -24,8 +24,8 @@ use report::{Table, each, in_turn};
 
 /// A row takes about 160 bytes of SQL.
 const ROWS_PER_MB: u64 = 6250;
-/// Two sizes show whether the memory grows with the database.
-const MEGABYTES: [u64; 2] = [50, 200];
+/// Two sizes show whether the memory grows with the database. Each fills the buffers of an upload in parts.
+const MEGABYTES: [u64; 2] = [200, 800];
 
 impl Tier for Servers {
     const NAME: &str = "databases";

@@ -1,7 +1,7 @@
 //! What the steps of a Job share, and the files that one leaves for the next.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Cursor, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
@@ -22,6 +22,8 @@ pub(crate) const LONGEST_CAUSE: usize = 400;
 const NOTE: &str = "note.json";
 /// A connection that lasts finds out within half a minute that the server's node is gone.
 const KEEPALIVES: &str = "keepalives_idle=10&keepalives_interval=5&keepalives_count=4&tcp_user_timeout=30000";
+/// The first bytes of a zstd frame. An archive of `pg_dump` begins with `PGDMP`.
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
 pub(crate) struct Job<'a> {
     pub(crate) order: Order,
@@ -42,6 +44,11 @@ impl Job<'_> {
         bko_backup::decrypt(&[self.identity()?], file).context(
             "the project's backup key cannot decrypt the dump, which is damaged or was encrypted with another key",
         )
+    }
+
+    /// The dump of a PostgreSQL as `pg_restore` reads it, whether it was stored or an earlier step has handed it over.
+    pub(crate) fn archive(&self) -> anyhow::Result<Box<dyn Read + Send>> {
+        decompressed(self.decrypted()?).context("cannot read the dump")
     }
 
     /// Leaves what the next steps must know of the dump.
@@ -97,6 +104,15 @@ impl Job<'_> {
     }
 }
 
+/// What a zstd stream holds. Any other stream is returned as it is.
+fn decompressed(mut stream: impl Read + Send + 'static) -> io::Result<Box<dyn Read + Send>> {
+    let mut head = Vec::new();
+    stream.by_ref().take(ZSTD_MAGIC.len() as u64).read_to_end(&mut head)?;
+    let is_compressed = head == ZSTD_MAGIC;
+    let whole = Cursor::new(head).chain(stream);
+    if is_compressed { Ok(Box::new(zstd::Decoder::new(whole)?)) } else { Ok(Box::new(whole)) }
+}
+
 /// A stream, and the digest of what has passed.
 pub(crate) struct Hashed<T>(pub(crate) T, pub(crate) Hasher);
 
@@ -135,5 +151,26 @@ impl<T: Write> Write for Hashed<T> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.0.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(file: &[u8]) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        decompressed(Cursor::new(file.to_vec()))?.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    #[test]
+    fn an_archive_reads_the_same_with_and_without_zstd_and_a_cut_one_fails() {
+        let archive = format!("PGDMP{}", "a row\n".repeat(100_000)).into_bytes();
+        let compressed = zstd::encode_all(archive.as_slice(), 1).unwrap();
+        assert_eq!(read(&archive).unwrap(), archive);
+        assert_eq!(read(&compressed).unwrap(), archive);
+        assert_eq!(read(b"PG").unwrap(), b"PG");
+        assert_eq!(read(&compressed[..compressed.len() - 1]).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 }

@@ -46,7 +46,7 @@ pub(crate) fn skipping_errors(job: &Job<'_>, database: &Database) -> anyhow::Res
 
 /// What `pg_restore --list` prints.
 pub(crate) fn contents(job: &Job<'_>) -> anyhow::Result<String> {
-    Program::output(Command::new("pg_restore").arg("--list"), job.decrypted()?)
+    Program::output(Command::new("pg_restore").arg("--list"), job.archive()?)
 }
 
 fn write_list(job: &Job<'_>, database: &Database) -> anyhow::Result<()> {
@@ -60,7 +60,7 @@ fn restore(job: &Job<'_>, database: &Database, flags: &[&str]) -> anyhow::Result
     let mut restore = database.command("pg_restore");
     restore.args(FLAGS).args(flags).arg("--use-list").arg(job.scratch.join("list"));
     restore.args(database.owner.iter().map(|role| format!("--role={role}")));
-    Program::output(&mut restore, keeping_the_search_path(job.decrypted()?)?).map(drop)
+    Program::output(&mut restore, keeping_the_search_path(job.archive()?)?).map(drop)
 }
 
 /// The archive with a statement of the same length in place of [`EMPTY_SEARCH_PATH`], for which `pg_restore` has no

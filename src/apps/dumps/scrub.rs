@@ -14,7 +14,7 @@ use crate::fetch::{self, Chosen, Fetched};
 use crate::job::Job;
 use crate::program::Program;
 use crate::settings::Settings;
-use crate::take::take;
+use crate::take::{Purpose, take};
 use crate::{load, prove, scratch};
 
 /// The owner of the scratch database and its name, as in the preview.
@@ -41,7 +41,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
         let database = prepare(job, admin, order)?;
         fill(&source, &database, &fetched)?;
         scrub(&database, &sql)?;
-        take(&output, &database, &recipients).ok().context("the scrubbed data cannot be dumped")
+        take(&output, &database, &recipients, Purpose::Handover).ok().context("the scrubbed data cannot be dumped")
     });
     // The next step has this folder too.
     let removed = std::fs::remove_dir_all(scratch::data(job)).context("cannot remove the temporary server");

@@ -23,6 +23,18 @@ pub(crate) const LOCK: &str = include_str!("sql/lock.sql");
 const OTHER_URL: &str = "pass a URL that psql accepts to `bko-install app pg update NAME --backup-url-file FILE`";
 const OTHER_AUTHORITY: &str =
     "pass the server's CA certificate to `bko-install app pg update NAME --backup-ca-file FILE`";
+/// The fastest of zstd's regular levels.
+const HANDOVER_LEVEL: i32 = 1;
+
+/// What a dump is taken for.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Purpose {
+    /// To be stored, as an archive that `pg_restore` reads by itself.
+    Backup,
+    /// To be loaded by the next step of the same pod. The gzip of `pg_dump` would take longer than the load, and an
+    /// uncompressed archive might not fit on the Job's disk. So it is wrapped in zstd: see [`Job::archive`].
+    Handover,
+}
 
 /// The note of a dump that was taken.
 #[derive(Deserialize, Serialize)]
@@ -46,14 +58,19 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let recipients = job.all_recipients()?;
     let database = job.database().map_err(explain)?;
     pooler::refuse(&database)?;
-    job.write_note(&take(job, &database, &recipients)?)?;
+    job.write_note(&take(job, &database, &recipients, Purpose::Backup)?)?;
     // An older external server cannot report its collations, which must not fail the backup.
     let _ = crate::collations::inspect(&database, job.work);
     Ok(())
 }
 
 /// Leaves the dump in the Job's file.
-pub(crate) fn take(job: &Job<'_>, database: &Database, recipients: &[Recipient]) -> anyhow::Result<Taken> {
+pub(crate) fn take(
+    job: &Job<'_>,
+    database: &Database,
+    recipients: &[Recipient],
+    purpose: Purpose,
+) -> anyhow::Result<Taken> {
     let settings = Settings::read(database)?.seal(recipients)?;
     let mut session = Program::start(&mut database.psql())?;
     let (stdin, stdout) = session.child.stdin.as_mut().zip(session.child.stdout.take()).context("no pipes")?;
@@ -63,7 +80,7 @@ pub(crate) fn take(job: &Job<'_>, database: &Database, recipients: &[Recipient])
         return Err(explain(session.finish().err().unwrap_or_else(|| anyhow!("psql returned no snapshot"))));
     }
     let (at, snapshot) = (Timestamp::now(), serde_json::from_str::<Value>(&std::mem::take(&mut printed))?);
-    let dumped = dump(job, database, snapshot["id"].as_str().unwrap_or_default(), recipients);
+    let dumped = dump(job, database, snapshot["id"].as_str().unwrap_or_default(), recipients, purpose);
     drop(session.child.stdin.take());
     stdout.read_to_string(&mut printed)?;
     // A session that has failed has taken its snapshot along, and knows the cause.
@@ -72,12 +89,24 @@ pub(crate) fn take(job: &Job<'_>, database: &Database, recipients: &[Recipient])
     Ok(Taken { at, snapshot, counts, version, digest, key: job.key_id()?, settings })
 }
 
-fn dump(job: &Job<'_>, database: &Database, snapshot: &str, recipients: &[Recipient]) -> anyhow::Result<Digest> {
+fn dump(
+    job: &Job<'_>,
+    database: &Database,
+    snapshot: &str,
+    recipients: &[Recipient],
+    purpose: Purpose,
+) -> anyhow::Result<Digest> {
     let mut command = database.command("pg_dump");
     command.args(["--format=custom", "--no-subscriptions", "--lock-wait-timeout=60000", "--snapshot", snapshot]);
+    if purpose == Purpose::Handover {
+        command.arg("--compress=0");
+    }
     let mut dump = Program::start(&mut command)?;
     let mut plain = BufReader::with_capacity(CHUNK, dump.child.stdout.take().context("no pipe")?);
-    let digest = write_encrypted(job, recipients, |cipher| io::copy(&mut plain, cipher).map(drop));
+    let digest = write_encrypted(job, recipients, |cipher| match purpose {
+        Purpose::Backup => io::copy(&mut plain, cipher).map(drop),
+        Purpose::Handover => zstd::stream::copy_encode(&mut plain, cipher, HANDOVER_LEVEL),
+    });
     let digest = digest.context("cannot write the dump to the Job's disk")?;
     dump.finish()?;
     Ok(digest)

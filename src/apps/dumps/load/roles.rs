@@ -27,7 +27,7 @@ pub(crate) fn make(job: &Job<'_>, database: &Database) -> anyhow::Result<()> {
         return Ok(());
     }
     let mut print = Command::new("pg_restore");
-    let script = Program::output(print.args(["--section=post-data", "--file=-"]), job.decrypted()?)?;
+    let script = Program::output(print.args(["--section=post-data", "--file=-"]), job.archive()?)?;
     database.run::<Value>("SELECT bko_make_roles(current_setting('bko.input')::jsonb);", &named(&script)).map(drop)
 }
 

@@ -13,7 +13,7 @@ use crate::database::Database;
 use crate::fetch::{self, Chosen};
 use crate::job::{Job, LONGEST_CAUSE};
 use crate::program::listed;
-use crate::take::take;
+use crate::take::{Purpose, take};
 
 const WAYS_OUT: &str = "restore to an earlier time, or choose a dump with `--backup` or in spec.recovery.backup";
 const SKIP: &str = "`--skip-errors`, or spec.recovery.skipErrors, recovers as much as possible";
@@ -49,7 +49,10 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
     let (Fetched { base, end, until, mut warnings }, wanted) = (fetched, job.order.not_after);
     let (file, recipients) = (job.file(), [job.identity()?.recipient()]);
     let recovery = Recovery { job, base: &base, file: &file, taken: None };
-    let work = |database: &Database| anyhow::Ok((take(output, database, &recipients)?, emptied(database)?));
+    let work = |database: &Database| {
+        let taken = take(output, database, &recipients, Purpose::Handover)?;
+        anyhow::Ok((taken, emptied(database)?))
+    };
     let ((taken, emptied), is_passed) = recovery.at(wanted, end, work)?;
     warnings.extend(emptied);
     let instant = wanted.filter(|wanted| is_passed || *wanted <= until).unwrap_or(until);

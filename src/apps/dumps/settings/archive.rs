@@ -15,7 +15,7 @@ impl Settings {
         // With an empty list, only the statements for the database itself are left.
         let mut print = Command::new("pg_restore");
         print.args(["--create", "--use-list=/dev/null", "--file=-"]);
-        let script = Program::output(&mut print, job.decrypted()?)?;
+        let script = Program::output(&mut print, job.archive()?)?;
         let mut found = parse(&script).context("cannot parse the settings in the dump")?;
         found.has_own_schema = contents(job)?.contains(&format!(" SCHEMA - {} ", found.role));
         Ok(found)

@@ -10,6 +10,8 @@ use bko_runtime::server::Server;
 use bko_runtime::writer::Writer;
 use tokio::sync::Mutex;
 
+use crate::slots::Waiting;
+
 /// One term as leader.
 pub(crate) struct Context {
     pub(crate) server: Server,
@@ -17,6 +19,8 @@ pub(crate) struct Context {
     pub(crate) settings: Arc<Settings>,
     /// Held from counting the free slots for a Job until that Job is created.
     pub(crate) job_creation: Mutex<()>,
+    /// The restores that get a pass when a slot is freed.
+    pub(crate) waiting: Waiting,
 }
 
 impl Context {

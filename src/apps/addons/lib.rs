@@ -11,7 +11,7 @@
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
 //! | `volume_backups` | the loop that backs up and fills volumes, key-value stores and buckets |
 //! | `capacity` | what is free on the nodes |
-//! | `slots` | keeps concurrent passes from starting too many Jobs |
+//! | `slots` | keeps concurrent passes from starting too many Jobs, and offers a freed slot to waiting restores |
 //! | `copies` | the database of another app that a preview may begin with |
 //! | `rehearsals` | the loop that carries out rehearsals |
 //! | `listing`, `location` | each project's list of what the backup location holds |

@@ -10,13 +10,14 @@ use bko_apps_core::api::AddonStatus;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::fit::Replaced;
 use bko_base::json;
-use bko_runtime::queue::{Key, Next};
+use bko_runtime::queue::{Key, Next, Queue};
 use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::context::{Context, Stop};
 use crate::observe::observe;
+use crate::slots::Loop;
 use crate::write::Writer;
 
 /// Between two tries after a refusal. Roles and quotas are not watched.
@@ -35,8 +36,8 @@ pub(crate) trait Addon:
     fn plan(&self, context: &Context, project: &Project) -> impl Future<Output = Result<Plan, Stop>> + Send;
 }
 
-pub(crate) async fn run<K: Addon>(context: Arc<Context>, key: Key) -> Next {
-    let outcome = match reconcile::<K>(&context, &key).await {
+pub(crate) async fn run<K: Addon>(context: Arc<Context>, queue: Queue, key: Key) -> Next {
+    let outcome = match reconcile::<K>(&context, &queue, &key).await {
         Err(Stop::Refused(state)) => refuse::<K>(&context, &key, &state).await,
         other => other,
     };
@@ -48,7 +49,7 @@ pub(crate) async fn run<K: Addon>(context: Arc<Context>, key: Key) -> Next {
     })
 }
 
-async fn reconcile<K: Addon>(context: &Context, key: &Key) -> Result<Next, Stop> {
+async fn reconcile<K: Addon>(context: &Context, queue: &Queue, key: &Key) -> Result<Next, Stop> {
     let addons = context.requests.of::<K>(Some(&key.namespace));
     let Some(addon) = addons.get::<K>(&key.name).await? else { return Ok(Next::Done) };
     let mut project = observe(context, K::KIND, addon.meta()).await?;
@@ -70,7 +71,8 @@ async fn reconcile<K: Addon>(context: &Context, key: &Key) -> Result<Next, Stop>
             plan = addon.plan(context, &project).await?;
         }
     }
-    let Plan { writes, again } = plan;
+    let Plan { writes, again, awaits_slot } = plan;
+    context.waiting.set(Loop::Addons(K::KIND), queue, key, awaits_slot);
     // A change of the add-on itself comes back through its watch.
     let has_changed = Writer::new(context, &addon).write(&writes).await?;
     Ok(if has_changed { Next::After(Duration::from_millis(200)) } else { again.into() })

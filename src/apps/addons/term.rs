@@ -23,6 +23,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::backups::Metrics;
 use crate::context::Context;
 use crate::pass::{self, Addon};
+use crate::slots::Waiting;
 use crate::{bucket_route, listing, rehearsals, volume_backups};
 
 /// Passes of one kind at once.
@@ -31,7 +32,13 @@ const PASSES: usize = 4;
 /// Keeps all add-ons until it is dropped. Only the leader may run it.
 pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
     let requests = Requests::new(server.client.clone(), MANAGER);
-    let context = Arc::new(Context { server: server.clone(), requests, settings, job_creation: Mutex::new(()) });
+    let context = Arc::new(Context {
+        server: server.clone(),
+        requests,
+        settings,
+        job_creation: Mutex::new(()),
+        waiting: Waiting::default(),
+    });
     let [databases, stores, buckets, mariadbs] =
         [Source::of::<Postgres>(), Source::of::<Redis>(), Source::of::<ObjectBucket>(), Source::of::<MariaDb>()]
             .map(changes);
@@ -151,7 +158,7 @@ async fn serve<K: Addon>(context: &Arc<Context>, addons: &Cache<Metadata>, aroun
         let held = neighbours.iter().filter(|addon| may_sleep || addon.metadata.deletion_timestamp.is_some());
         held.for_each(|addon| own.add(Key::of(&addon.metadata)));
     });
-    let work = |key| pass::run::<K>(context.clone(), key).boxed();
+    let work = |key| pass::run::<K>(context.clone(), queue.clone(), key).boxed();
     let watched = [addons];
     let streamers = crate::backups::follow_streamers(context, K::KIND, queue.clone());
     futures::join!(follow(&context.server, &watched), streamers, queue.run(PASSES, &work));

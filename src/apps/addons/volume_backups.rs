@@ -28,6 +28,7 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::metrics::Metrics;
 use self::observe::Reader;
 use crate::context::{Context, Stop};
+use crate::slots::Loop;
 use crate::write::Writer;
 
 /// How many passes over sources of one kind run at once.
@@ -103,12 +104,12 @@ async fn serve<K: SourceObject>(context: &Arc<Context>, apps: &Cache<Metadata>, 
             }
         });
     }
-    let work = |key| pass::<K>(context.clone(), key).boxed();
+    let work = |key| pass::<K>(context.clone(), queue.clone(), key).boxed();
     futures::join!(objects.watch(&context.server.client, None).for_each(async |_| ()), queue.run(PASSES, &work));
 }
 
-async fn pass<K: SourceObject>(context: Arc<Context>, key: Key) -> Next {
-    reconcile::<K>(&context, &key).await.unwrap_or_else(|stop| {
+async fn pass<K: SourceObject>(context: Arc<Context>, queue: Queue, key: Key) -> Next {
+    reconcile::<K>(&context, &queue, &key).await.unwrap_or_else(|stop| {
         if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
             let kind = kind_name(K::KIND);
             tracing::warn!(object.kind = kind, object.name = %key, error, "cannot manage backups, trying again");
@@ -118,7 +119,7 @@ async fn pass<K: SourceObject>(context: Arc<Context>, key: Key) -> Next {
 }
 
 /// One pass over a source: reads, plans and writes.
-async fn reconcile<K: SourceObject>(context: &Context, key: &Key) -> Result<Next, Stop> {
+async fn reconcile<K: SourceObject>(context: &Context, queue: &Queue, key: &Key) -> Result<Next, Stop> {
     let reader = Reader::new(context, K::KIND, key);
     let object: Option<K> = reader.named(&K::api_version(&()), &K::plural(&()), &key.name).await?;
     let (Some(object), Some(is_preview)) = (object, reader.is_preview().await?) else {
@@ -132,7 +133,8 @@ async fn reconcile<K: SourceObject>(context: &Context, key: &Key) -> Result<Next
         Err(error) if error.code() == Some(403) => return Ok(Next::After(DENIED_INTERVAL)),
         other => Observed { is_preview, random: crate::observe::password()?, ..other? },
     };
-    let Plan { writes, again } = decide(context, &reader, &source, observed).await?;
+    let Plan { writes, again, awaits_slot } = decide(context, &reader, &source, observed).await?;
+    context.waiting.set(Loop::BackupSources(K::KIND), queue, key, awaits_slot);
     // A change of the object itself comes back through its watch.
     let has_changed = Writer::new(context, &object).write(&writes).await?;
     Ok(if has_changed { Next::After(Duration::from_millis(200)) } else { again.into() })

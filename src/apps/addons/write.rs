@@ -69,6 +69,9 @@ impl<'a> Writer<'a> {
         self.context.writer().send(&write).await.map_err(|error| judge(&write, &error))?;
         let (verb, kind, namespace, name) = (write.verb(), write.kind(), write.namespace(), write.name());
         tracing::info!(verb, object.kind = kind, object.namespace = namespace, object.name = name, "wrote");
+        if slots::is_freed_by(&write) {
+            self.context.waiting.wake();
+        }
         self.has_changed = true;
         Ok(())
     }

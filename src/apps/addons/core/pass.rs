@@ -123,6 +123,8 @@ pub struct Plan {
     pub writes: Vec<Write>,
     /// The time until the next pass, if no watch reports a change before.
     pub again: Option<Duration>,
+    /// Whether a restore waits for a slot, so that the next pass should begin as soon as another Job frees one.
+    pub awaits_slot: bool,
 }
 
 /// The inputs of a pass over one add-on, and the plan that the pass builds.

@@ -48,7 +48,7 @@ pub fn plan(
         return leave(pass, database);
     }
     if let Some(write) = upgrade::conclude(database) {
-        return Plan { writes: vec![write], again: None };
+        return Plan { writes: vec![write], ..Plan::default() };
     }
     let mut status = database.status.clone().unwrap_or_default();
     upgrade::advance(&mut pass, database, &mut status);

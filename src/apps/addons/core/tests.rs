@@ -5,6 +5,7 @@ mod mariadb;
 mod objects;
 mod pod_states;
 mod results;
+mod slots;
 
 use bko_apps_core::api::{App, Postgres, Redis, Release, ReleaseSpec};
 use bko_apps_core::config::Config;

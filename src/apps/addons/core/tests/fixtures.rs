@@ -78,6 +78,11 @@ impl Scenario {
         }
     }
 
+    /// Whether the plan of a database or a volume asks for a pass as soon as a slot is free.
+    pub(super) fn awaits_slot(&self) -> bool {
+        plans::awaits_slot(self)
+    }
+
     /// Advances the clock, and settles.
     pub(super) fn wait(&mut self, seconds: i64) {
         self.now += SignedDuration::from_secs(seconds);

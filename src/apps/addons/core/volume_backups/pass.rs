@@ -95,6 +95,11 @@ impl<'a> BackupPass<'a> {
         self.plan.again = Some(self.plan.again.map_or(after, |asked| asked.min(after)));
     }
 
+    /// Asks for another pass as soon as another Job frees its slot.
+    pub(super) fn await_slot(&mut self) {
+        self.plan.awaits_slot = true;
+    }
+
     /// Records an Event, provided that this pass changes the status.
     pub(super) fn event(&mut self, is_warning: bool, reason: &str, message: &str) {
         let message = printable::line(message, MAX_MESSAGE_CHARS);

@@ -117,6 +117,9 @@ impl<'a> Run<'a> {
         }
         pass.again(slots::POLL_INTERVAL);
         if !slots::is_free(pass.source.namespace(), &pass.observed.turns, &pass.observed.trusted.pods, pass.now) {
+            if self.purpose == Purpose::Restore {
+                pass.await_slot();
+            }
             return Ok(Progress::Waiting(slots::WAITING.into()));
         }
         pass.create(&self.ranked(pass, pod::trusted_job(pass, self.purpose, &self.name, &self.order)?));

@@ -134,6 +134,7 @@ impl Jobs {
             return Err(Failure::other("the database is not ready"));
         }
         let has_slot = slots::is_free(pass.namespace, &self.all, &self.pods, pass.now);
+        pass.plan.awaits_slot |= !has_slot && !is_backup(task);
         Ok(if has_slot { create_job(pass, task) } else { Outcome::waiting(slots::WAITING) })
     }
 
@@ -173,11 +174,14 @@ fn create_job(pass: &mut Pass<'_>, task: &Task<'_>) -> Outcome<Report> {
     let metadata = metadata(BACKUP_NAMESPACE, &task.name, &labels);
     let spec = super::pod::spec(task, pass.config, &pod::default_resources());
     let job = pod::job(metadata, spec, pod::DEADLINE_SECONDS, Some(pod::TTL_SECONDS));
-    let is_backup = [task::DUMP, task::UNVERIFIED_DUMP, task::BASE, task::UNVERIFIED_BASE].contains(&task.steps);
-    let rank = if is_backup { Rank::Backup } else { Rank::Data };
+    let rank = if is_backup(task) { Rank::Backup } else { Rank::Data };
     pass.write(Write::create(&preemption::ranked(job, rank.or_preview(pass.project.is_preview), pass.config)));
     pass.again(slots::POLL_INTERVAL);
     Outcome::Running(Progress::Starting)
+}
+
+fn is_backup(task: &Task<'_>) -> bool {
+    [task::DUMP, task::UNVERIFIED_DUMP, task::BASE, task::UNVERIFIED_BASE].contains(&task.steps)
 }
 
 fn unverified_name(first: &str) -> String {

@@ -4,16 +4,27 @@
 //! goes to standard error.
 
 #![allow(dead_code, reason = "each bench uses a part")]
+#![allow(clippy::disallowed_methods, reason = "it reads the clock and the environment")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
+use std::fmt::Debug;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
+/// No further round begins once a comparison has spent this long on further rounds.
+const PATIENCE: Duration = Duration::from_secs(30);
+const MOST_ROUNDS: usize = 15;
+
+fn asked_rounds() -> Option<usize> {
+    let asked = std::env::var("BKO_BENCH_ROUNDS").ok().and_then(|rounds| rounds.parse().ok());
+    asked.filter(|rounds| *rounds > 0)
+}
+
 /// How often each side is measured: `BKO_BENCH_ROUNDS`, or else `usual`.
 pub(crate) fn rounds(usual: usize) -> usize {
-    let asked = std::env::var("BKO_BENCH_ROUNDS").ok().and_then(|rounds| rounds.parse().ok());
-    asked.filter(|rounds| *rounds > 0).unwrap_or(usual)
+    asked_rounds().unwrap_or(usual)
 }
 
 /// What a trial divides sizes and durations by: `BKO_BENCH_DIVISOR`, or else 1.
@@ -24,20 +35,30 @@ pub(crate) fn divisor() -> u64 {
 
 /// Measures each of `N` sides once in each round, and returns the results of each side.
 ///
-/// Each round begins with another side, so that none always follows the same one.
-pub(crate) async fn in_turn<const N: usize, T: std::fmt::Debug>(
+/// It adds no rounds, so it is for warming up and for a baseline. Rows come from [`Table::compare`].
+pub(crate) async fn in_turn<const N: usize, T: Debug>(
     rounds: usize,
     mut measure: impl AsyncFnMut(usize) -> Result<T>,
 ) -> Result<[Vec<T>; N]> {
     let mut results = [const { Vec::new() }; N];
-    for round in 0..rounds {
-        for side in (0..N).map(|turn| (round + turn) % N) {
-            let result = measure(side).await?;
-            eprintln!("round {}, side {side}: {result:.3?}", round + 1);
-            results[side].push(result);
-        }
+    for _ in 0..rounds {
+        add_round(&mut results, &mut measure).await?;
     }
     Ok(results)
+}
+
+/// Each round begins with another side, so that none always follows the same one.
+async fn add_round<const N: usize, T: Debug>(
+    results: &mut [Vec<T>; N],
+    measure: &mut impl AsyncFnMut(usize) -> Result<T>,
+) -> Result<()> {
+    let round = results[0].len();
+    for side in (0..N).map(|turn| (round + turn) % N) {
+        let result = Box::pin(measure(side)).await?;
+        eprintln!("round {}, side {side}: {result:.3?}", round + 1);
+        results[side].push(result);
+    }
+    Ok(())
 }
 
 /// One figure of each round's result.
@@ -62,7 +83,13 @@ pub(crate) fn percentile(figures: &[f64], percent: usize) -> f64 {
 /// The table that follows the line `<!-- table: NAME -->` on the page.
 pub(crate) struct Table {
     name: &'static str,
-    rows: Vec<String>,
+    rows: Vec<Row>,
+}
+
+struct Row {
+    text: String,
+    /// Whether its range is wider than half of its ratio.
+    is_wide: bool,
 }
 
 impl Table {
@@ -70,28 +97,88 @@ impl Table {
         Self { name, rows: Vec::new() }
     }
 
+    /// Measures the sides in turn, and adds the `rows` of their results. While one is wide, it measures again, unless
+    /// `BKO_BENCH_ROUNDS` is set.
+    pub(crate) async fn compare<const N: usize, T: Debug>(
+        &mut self,
+        usual: usize,
+        measure: impl AsyncFnMut(usize) -> Result<T>,
+        rows: impl Fn(&mut Self, &[Vec<T>; N]) -> Result<()>,
+    ) -> Result<[Vec<T>; N]> {
+        let patience = if asked_rounds().is_some() { Duration::ZERO } else { PATIENCE };
+        self.compare_within(rounds(usual), patience, measure, rows).await
+    }
+
+    /// The same with so many rounds at first, and this much time for further ones.
+    pub(crate) async fn compare_within<const N: usize, T: Debug>(
+        &mut self,
+        first: usize,
+        patience: Duration,
+        mut measure: impl AsyncFnMut(usize) -> Result<T>,
+        rows: impl Fn(&mut Self, &[Vec<T>; N]) -> Result<()>,
+    ) -> Result<[Vec<T>; N]> {
+        let mut results: [Vec<T>; N] = [const { Vec::new() }; N];
+        for _ in 0..first {
+            add_round(&mut results, &mut measure).await?;
+        }
+        let begun = Instant::now();
+        loop {
+            let mut trial = Self::new(self.name);
+            rows(&mut trial, &results)?;
+            let is_over = results[0].len() >= MOST_ROUNDS || begun.elapsed() >= patience;
+            if is_over || trial.rows.iter().all(|row| !row.is_wide) {
+                self.adopt(trial);
+                return Ok(results);
+            }
+            add_round(&mut results, &mut measure).await?;
+        }
+    }
+
+    fn adopt(&mut self, trial: Self) {
+        for row in trial.rows {
+            eprintln!("{}", row.text);
+            self.rows.push(row);
+        }
+    }
+
     /// `ours` and `theirs` have one figure for each round, in `unit`. `peer` is another program, or a floor.
+    ///
+    /// A baseline that was measured earlier may have fewer rounds than `ours`, and is then repeated.
     pub(crate) fn row(&mut self, work: &str, unit: &str, ours: &[f64], peer: &str, theirs: &[f64]) -> Result<()> {
-        ensure!(!ours.is_empty() && ours.len() == theirs.len(), "{work}: {ours:?} and {theirs:?} are not in pairs");
-        let ratios = Vec::from_iter(ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs));
+        ensure!(!theirs.is_empty() && theirs.len() <= ours.len(), "{work}: {ours:?} and {theirs:?} are not in pairs");
+        let mut ratios: Vec<f64> = ours.iter().zip(theirs.iter().cycle()).map(|(ours, theirs)| ours / theirs).collect();
         ensure!(ratios.iter().all(|ratio| ratio.is_finite()), "{work}: {ours:?} has no ratio to {theirs:?}");
+        ratios.sort_by(f64::total_cmp);
         let (ours, theirs) = (median(ours), median(theirs));
-        let range = match ratios.len() {
-            1 => "one round".to_owned(),
-            _ => format!("{}–{}", ratio(percentile(&ratios, 0)), ratio(percentile(&ratios, 100))),
+        let (middle, count) = (ours / theirs, ratios.len());
+        // Further rounds could only widen a range from the lowest to the highest. From four independent rounds on, this
+        // one holds the true median with a probability of at least 87%.
+        let left_out = count.saturating_sub(4) / 3;
+        let (low, high) = (ratios[left_out].min(middle), ratios[count - 1 - left_out].max(middle));
+        let range = match (count, left_out) {
+            (1, _) => "one round".to_owned(),
+            (_, 0) => format!("{}–{}", ratio(low), ratio(high)),
+            _ => format!("{}–{} in {count} rounds", ratio(low), ratio(high)),
         };
         let cell = |value: f64| format!("{} {unit}", figure(value)).trim_end().to_owned();
-        let row =
-            format!("| {work} | {} | {peer} | {} | {} | {range} |", cell(ours), cell(theirs), ratio(ours / theirs));
-        eprintln!("{row}");
-        self.rows.push(row);
+        let text = format!("| {work} | {} | {peer} | {} | {} | {range} |", cell(ours), cell(theirs), ratio(middle));
+        self.rows.push(Row { text, is_wide: high - low > middle / 2.0 });
         Ok(())
+    }
+
+    /// The rows, without the head.
+    pub(crate) fn body(&self) -> String {
+        Vec::from_iter(self.rows.iter().map(|row| row.text.as_str())).join("\n")
     }
 
     pub(crate) fn print(&self) {
         println!("<!-- table: {} -->", self.name);
         println!("| Work | Ours | Beside | Theirs | Ratio | Its range |\n|---|---|---|---|---|---|");
-        println!("{}\n", self.rows.join("\n"));
+        println!("{}\n", self.body());
+        // `benches/run.sh` shows these lines.
+        for row in self.rows.iter().filter(|row| row.is_wide) {
+            eprintln!("wide: {}", row.text);
+        }
     }
 }
 

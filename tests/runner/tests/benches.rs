@@ -1,0 +1,64 @@
+//! How the benches measure and report. A bench has no test harness, and this test program is the quickest to compile.
+
+#[path = "../../../benches/support/report.rs"]
+mod report;
+
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use report::Table;
+
+const LONG: Duration = Duration::from_secs(3600);
+
+/// Compares a side that repeats these figures with one that always gives 1, in three rounds at first.
+/// Returns the table's rows, and the sides in the order of their turns.
+fn compared(figures: &[f64], patience: Duration) -> (String, Vec<usize>) {
+    let (mut table, mut turns) = (Table::new("test"), Vec::new());
+    let measure = async |side: usize| {
+        let round = turns.len() / 2;
+        turns.push(side);
+        anyhow::Ok(if side == 0 { figures[round % figures.len()] } else { 1.0 })
+    };
+    let rows = |table: &mut Table, [ours, theirs]: &[Vec<f64>; 2]| table.row("work", "s", ours, "peer", theirs);
+    at_once(table.compare_within(3, patience, measure, rows)).unwrap();
+    (table.body(), turns)
+}
+
+fn at_once<T>(work: impl Future<Output = T>) -> T {
+    let work = pin!(work);
+    match work.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result,
+        Poll::Pending => unreachable!("no side waits"),
+    }
+}
+
+#[test]
+fn a_narrow_row_gets_no_further_round() {
+    let (rows, turns) = compared(&[1.0, 1.25, 0.75], LONG);
+    assert_eq!(rows, "| work | 1.00 s | peer | 1.00 s | 1.00 | 0.75–1.25 |");
+    assert_eq!(turns, [0, 1, 1, 0, 0, 1]);
+}
+
+#[test]
+fn one_outlier_is_left_out_after_seven_rounds_in_which_the_sides_take_turns() {
+    let (rows, turns) = compared(&[1.0, 3.0, 1.1, 0.9, 1.0, 0.8, 1.0], LONG);
+    assert_eq!(rows, "| work | 1.00 s | peer | 1.00 s | 1.00 | 0.90–1.10 in 7 rounds |");
+    assert_eq!(turns, [0, 1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0, 1]);
+}
+
+#[test]
+fn a_row_that_stays_wide_ends_after_fifteen_rounds_or_when_the_time_is_up() {
+    assert_eq!(compared(&[1.0, 3.0], LONG).0, "| work | 1.00 s | peer | 1.00 s | 1.00 | 1.00–3.0 in 15 rounds |");
+    let (rows, turns) = compared(&[1.0, 3.0], Duration::ZERO);
+    assert_eq!((rows.as_str(), turns.len()), ("| work | 1.00 s | peer | 1.00 s | 1.00 | 1.00–3.0 |", 6));
+}
+
+#[test]
+fn a_baseline_with_fewer_rounds_is_repeated() {
+    let mut table = Table::new("test");
+    assert!(table.row("work", "s", &[1.0], "peer", &[]).is_err());
+    assert!(table.row("work", "s", &[1.0], "peer", &[1.0, 1.0]).is_err());
+    table.row("work", "s", &[3.0, 3.0, 6.0], "peer", &[2.0, 4.0]).unwrap();
+    assert_eq!(table.body(), "| work | 3.00 s | peer | 3.00 s | 1.00 | 0.75–3.0 |");
+}

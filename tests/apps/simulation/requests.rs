@@ -161,7 +161,7 @@ fn is_for_an_addon(call: &Call) -> bool {
 }
 
 fn is_for_data_jobs(call: &Call) -> bool {
-    let selector = call.query.get("labelSelector").and_then(|selector| selector.split_once('='));
+    let selector = call.query.get("labelSelector").and_then(|selector| selector.split_once(['=', ',']));
     call.namespace == BACKUP_NAMESPACE
         || selector.is_some_and(|(name, _)| [label::DATA, label::REHEARSAL].contains(&name))
 }

@@ -5,6 +5,7 @@
 //!
 //! A step's Jobs are created before the status names that step. A Job that is missing afterwards was therefore deleted,
 //! and is never run twice. The findings are stored before anything is deleted, and the phase becomes final after that.
+//! The pods may still be stopping then, unless something needs their capacity.
 //!
 //! | Module | Purpose |
 //! |---|---|

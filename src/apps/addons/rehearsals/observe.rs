@@ -33,6 +33,10 @@ pub(super) async fn observe(context: &Context, slots: &Slots, own: &Rehearsal) -
     // Before the pods, so that a Job that has ended is not seen with a pod that has not.
     observed.jobs = requests.of::<Job>(namespace).list(&selector).await?;
     observed.pods = requests.of::<Pod>(namespace).list(&selector).await?;
+    if step <= Some(RehearsalStep::Backup) {
+        let others = format!("{0},{0}!={1}", label::REHEARSAL, own.spec.number);
+        observed.has_earlier_pods = !requests.of::<Pod>(namespace).list_metadata(&others).await?.is_empty();
+    }
     observed.project.secrets = requests.of::<Secret>(namespace).list("").await?;
     observed.loads.key.clone_from(&context.settings.key);
     if matches!(step, Some(RehearsalStep::Restore | RehearsalStep::Clear))

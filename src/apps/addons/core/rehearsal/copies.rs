@@ -20,6 +20,8 @@ use crate::postgres::Load;
 
 /// Waits until each database has a verified dump that is recent enough. A pull request's preview that copies another
 /// app's database uses the dumps of that database.
+///
+/// Also waits for the pods of an earlier rehearsal, since the network policy would let them reach the new copies.
 pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
     if planner.config.backup.url.is_empty() {
         let message = "a rehearsal needs a database backup, but no backup location is configured";
@@ -37,6 +39,10 @@ pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
         if to_copy.source.is_none() && !ensure_dump(planner, name, to_copy.database)? {
             progress = Some(format!("backing up the database {name} first"));
         }
+    }
+    let may_wait = planner.age(planner.status.step_since.as_ref()) <= planner.step_timeout(RehearsalStep::Clear);
+    if planner.observed.has_earlier_pods && may_wait {
+        progress.get_or_insert_with(|| "waiting for the previous rehearsal's pods to stop".into());
     }
     Ok(progress.map_or(StepState::Done, StepState::Waiting))
 }

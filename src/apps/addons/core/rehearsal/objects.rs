@@ -69,7 +69,7 @@ impl<'a> Planner<'a> {
             return;
         }
         add_pull_secrets(&mut pod, self.config);
-        // The rehearsal finishes only when its pods are gone, and only a sidecar has work to do on shutdown.
+        // A release or the next rehearsal may wait for these pods to stop. Only a sidecar has work on shutdown.
         let has_sidecar = pod.init_containers.iter().flatten().any(|container| container.restart_policy.is_some());
         pod.termination_grace_period_seconds = Some(if has_sidecar { 5 } else { 1 });
         // Nothing listens at this address, so lookups fail at once and never leave the pod.

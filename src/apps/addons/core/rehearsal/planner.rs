@@ -54,6 +54,8 @@ pub struct Observed {
     pub jobs: Vec<Job>,
     /// The rehearsal's pods in the project's namespace.
     pub pods: Vec<Pod>,
+    /// Whether the project still has pods of another rehearsal. Read only until the step `Backup` has finished.
+    pub has_earlier_pods: bool,
     /// The Jobs in the namespace of backups, which include those that fill the database copies. Also holds the
     /// installation's secret key.
     pub loads: Jobs,

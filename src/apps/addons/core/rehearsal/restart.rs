@@ -79,10 +79,14 @@ pub(super) fn check(planner: &Planner<'_>) -> StepResult {
     Ok(())
 }
 
+/// Whether [`check`] has stopped the present attempt.
+pub(super) fn is_preempted(planner: &Planner<'_>) -> bool {
+    planner.status.report.objections.iter().any(|objection| objection.reason == PREEMPTED)
+}
+
 /// Queues a rehearsal whose attempt was preempted, once all Jobs of that attempt are deleted.
 pub(super) fn requeue(planner: &mut Planner<'_>) {
-    let is_preempted = planner.status.report.objections.iter().any(|objection| objection.reason == PREEMPTED);
-    let may_repeat = is_preempted && delay(planner) < LAST_ATTEMPT_SECONDS;
+    let may_repeat = is_preempted(planner) && delay(planner) < LAST_ATTEMPT_SECONDS;
     if may_repeat && planner.plan.writes.is_empty() && planner.observed.refusal.is_none() {
         let conditions = std::mem::take(&mut planner.status.conditions);
         planner.status = RehearsalStatus { conditions, ..RehearsalStatus::default() };

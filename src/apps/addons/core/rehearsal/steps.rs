@@ -105,8 +105,15 @@ fn begin_next(planner: &mut Planner<'_>, finished: RehearsalStep) -> StepResult<
     })
 }
 
-/// Deletes the rehearsal's Jobs and Secrets. The rehearsal finishes once its pods are gone, since the real release may
-/// need their capacity.
+/// Whether something that follows the rehearsal needs the capacity of its pods: the real release, the next attempt, or
+/// anything in a project with a quota.
+fn must_await_pods(planner: &Planner<'_>) -> bool {
+    let release_continues = planner.rehearsal.spec.release.is_some() && planner.status.report.objections.is_empty();
+    release_continues || restart::is_preempted(planner) || !planner.config.quota.is_empty()
+}
+
+/// Deletes the rehearsal's Jobs and Secrets, and finishes the rehearsal unless it must wait for its pods to stop. The
+/// status is written last, so it is never final after a deletion has failed.
 fn clear(planner: &mut Planner<'_>) {
     let (observed, own) = (planner.observed, &planner.rehearsal.metadata);
     if observed.refusal.is_none() {
@@ -122,7 +129,9 @@ fn clear(planner: &mut Planner<'_>) {
         }
     }
     let is_late = planner.age(planner.status.step_since.as_ref()) > planner.step_timeout(RehearsalStep::Clear);
-    if is_late || (planner.plan.writes.is_empty() && observed.pods.is_empty()) {
+    let is_gone = planner.plan.writes.is_empty() && observed.pods.is_empty();
+    let may_end_early = observed.refusal.is_none() && !must_await_pods(planner);
+    if is_late || is_gone || may_end_early {
         (planner.status.step, planner.status.step_since, planner.status.ended_at) = (None, None, planner.status_time());
         restart::requeue(planner);
     }

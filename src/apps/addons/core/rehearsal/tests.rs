@@ -495,3 +495,62 @@ fn it_waits_for_its_turn_and_for_a_dump_that_has_the_last_migration() {
     }
     has_failed(&with(None, "Unproved"), "NoCopy", "db has no verified backup to copy: the backup b is unproved");
 }
+
+#[test]
+fn the_verdict_waits_for_stopping_pods_only_if_their_capacity_is_needed() {
+    let cleared = |change: &dyn Fn(&mut World)| {
+        let mut world = World::checking();
+        world.keeps_pods = true;
+        change(&mut world);
+        world.run("r3-new-web", true);
+        world.run("r3-live-web", true);
+        world.wait(7);
+        world.end("r3-live-release", 0);
+        assert_eq!(names(&world, "Pod").len(), world.made.len(), "only pods are left");
+        assert!(!world.made.is_empty());
+        world
+    };
+    assert_eq!(cleared(&|_| ()).rehearsal.phase(), Passed);
+    for mut world in [
+        cleared(&|world| world.rehearsal.spec.release = Some(2)),
+        cleared(&|world| world.config.quota = [("pods".into(), "9".into())].into()),
+    ] {
+        assert_eq!(world.status().step, Some(RehearsalStep::Clear));
+        world.remove_pods();
+        assert_eq!(world.rehearsal.phase(), Passed);
+    }
+
+    // A release that does not continue needs no capacity.
+    let mut world = World::checking();
+    (world.keeps_pods, world.rehearsal.spec.release) = (true, Some(2));
+    world.end("r3-new-web", 1);
+    assert_eq!(world.rehearsal.phase(), Failed);
+}
+
+#[test]
+fn a_preempted_rehearsal_starts_again_only_after_its_pods_have_stopped() {
+    let mut world = World::new();
+    (world.config.priority_classes, world.keeps_pods) = (true, true);
+    world.restore();
+    let preempted = json!({"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"});
+    world.get("Pod", "r3-postgres-db")["status"]["conditions"] = json!([preempted]);
+    world.settle();
+    assert_eq!(world.status().step, Some(RehearsalStep::Clear));
+    world.remove_pods();
+    assert_eq!(world.status().step, Some(RehearsalStep::Restore));
+}
+
+#[test]
+fn the_servers_wait_up_to_a_minute_for_the_pods_of_an_earlier_rehearsal() {
+    for (has_earlier_pods, seconds) in [(false, 0), (true, 1)] {
+        let mut world = World::new();
+        world.observed.has_earlier_pods = true;
+        world.settle();
+        world.wait(60);
+        assert_eq!(world.rehearsal.message(), "waiting for the previous rehearsal's pods to stop");
+        assert!(world.made.is_empty());
+        world.observed.has_earlier_pods = has_earlier_pods;
+        world.wait(seconds);
+        assert_eq!(world.status().step, Some(RehearsalStep::Restore));
+    }
+}

@@ -42,6 +42,8 @@ pub(super) struct World {
     /// The log of every container but a scratch server's.
     pub(super) log: String,
     pub(super) findings: Option<Value>,
+    /// Whether the pod of a deleted Job stays until [`World::remove_pods`].
+    pub(super) keeps_pods: bool,
 }
 
 impl World {
@@ -80,6 +82,7 @@ impl World {
             now: "2026-01-01T12:00:00Z".parse().unwrap(),
             log: String::new(),
             findings: None,
+            keeps_pods: false,
         }
     }
 
@@ -147,6 +150,11 @@ impl World {
         self.settle();
     }
 
+    pub(super) fn remove_pods(&mut self) {
+        self.made.retain(|one| one["kind"] != "Pod");
+        self.settle();
+    }
+
     fn listed<T: DeserializeOwned>(&self, kind: &str, namespace: &str) -> Vec<T> {
         self.made
             .iter()
@@ -190,8 +198,8 @@ impl World {
             Write::Status(status) => self.rehearsal.status = Some(read(&status)),
             Write::Delete(object) => {
                 // A Job's pod and Secret have its name here.
-                let name = &object["metadata"]["name"];
-                self.made.retain(|one| one["metadata"]["name"] != *name);
+                let (name, keeps_pods) = (&object["metadata"]["name"], self.keeps_pods);
+                self.made.retain(|one| one["metadata"]["name"] != *name || (keeps_pods && one["kind"] == "Pod"));
             }
             Write::Create(mut object) => {
                 let (kind, name) = (object["kind"].clone(), object["metadata"]["name"].clone());

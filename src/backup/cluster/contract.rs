@@ -262,7 +262,8 @@ pub enum Stage {
 }
 
 /// One step of a restore. A run that was cut off is repeated from its start, so every step must be safe to repeat.
-/// In a cluster it also runs when an earlier step of its stage has failed; the next stage does not begin then.
+/// In a cluster the steps of a stage run side by side, so none may need another. A step also runs when another of its
+/// stage has failed; the next stage does not begin then.
 pub struct Step<'a> {
     /// Its line in the plan, such as `load the console's database`.
     pub line: String,

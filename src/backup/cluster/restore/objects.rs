@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, bail};
 use bko_base::json;
 use bko_base::object::{Live, ObjectId};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::Method;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 use kube::Client;
@@ -17,6 +18,9 @@ use super::shape::{self, Classes, MARK};
 use crate::api::{self, MANAGER};
 use crate::contract::Conflict;
 use crate::failpoint::Countdown;
+
+/// How many objects are read or written at once.
+pub(super) const OBJECTS_AT_ONCE: usize = 8;
 
 /// How a saved object stands in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +38,18 @@ struct PatchOperation<'a> {
     op: &'a str,
     path: &'a str,
     value: Value,
+}
+
+/// A saved object that the cluster has now.
+struct Made<'a> {
+    saved: &'a Value,
+    id: ObjectId,
+    path: String,
+    /// Whether this restore has written it.
+    is_ours: bool,
+    /// That of the live object, as is the generation.
+    uid: Option<String>,
+    generation: i64,
 }
 
 /// The objects of a cluster, as one restore reads and writes them.
@@ -88,37 +104,64 @@ impl Objects<'_> {
     }
 
     /// Makes them all, and only then gives them owners and status, so that their order does not matter.
+    ///
+    /// Those without a namespace come first, since the namespaces are among them. Then the namespaces are filled side
+    /// by side.
     pub(super) async fn put_back(&self, saved: &[&Value], conflict: Conflict, countdown: &Countdown) -> Result<()> {
-        let (mut uids, mut written) = (BTreeMap::new(), Vec::new());
-        for saved in saved {
+        let mut groups = BTreeMap::<Option<String>, Vec<&Value>>::new();
+        for &saved in saved {
+            groups.entry(ObjectId::of(saved)?.namespace).or_default().push(saved);
+        }
+        let mut all = self.make_in_order(groups.remove(&None).unwrap_or_default(), conflict, countdown).await?;
+        let groups = stream::iter(groups.into_values()).map(|group| self.make_in_order(group, conflict, countdown));
+        all.extend(groups.buffered(OBJECTS_AT_ONCE).try_concat().await?);
+        let uids = all.iter().filter_map(|made| Some((Live(made.saved).uid()?.to_owned(), made.uid.clone()?)));
+        let uids = BTreeMap::from_iter(uids);
+        let ours = stream::iter(all.iter().filter(|made| made.is_ours));
+        ours.map(|made| self.complete(made, &uids, countdown)).buffered(OBJECTS_AT_ONCE).try_collect::<()>().await
+    }
+
+    async fn make_in_order<'s>(
+        &self,
+        group: Vec<&'s Value>,
+        conflict: Conflict,
+        countdown: &Countdown,
+    ) -> Result<Vec<Made<'s>>> {
+        let mut all = Vec::new();
+        for saved in group {
             let id = ObjectId::of(saved)?;
             let unserved = || format!("cannot restore {id}: the cluster does not serve {}", id.api_version());
             let collection = self.collection(&id).await?.with_context(unserved)?;
             let made = self.make(saved, &id, &collection, conflict).await;
             let (is_ours, live) = made.with_context(|| format!("cannot restore {id}"))?;
-            uids.extend(Live(saved).uid().zip(Live(&live).uid()).map(|(old, new)| (old.to_owned(), new.to_owned())));
             if is_ours {
-                written.push((*saved, format!("{collection}/{}", id.name), id, Live(&live).generation().unwrap_or(1)));
                 countdown.tick();
             }
+            let (uid, generation) = (Live(&live).uid().map(str::to_owned), Live(&live).generation().unwrap_or(1));
+            let path = format!("{collection}/{}", id.name);
+            all.push(Made { saved, id, path, is_ours, uid, generation });
         }
-        for (saved, path, id, generation) in written {
-            let owners = shape::owners(saved, &uids);
-            if !owners.is_empty() {
-                let linked = self.set(&path, "/metadata/ownerReferences", owners.into()).await;
-                linked.with_context(|| format!("cannot set the owners of {id}"))?;
-                countdown.tick();
-            }
-            // Kubernetes' own kinds get their status from what really runs.
-            let is_custom = id.group.contains('.') && !id.group.ends_with(".k8s.io");
-            if let Some(status) = shape::status(saved, generation).filter(|_| is_custom) {
-                let set = match self.set(&format!("{path}/status"), "/status", status.clone()).await {
-                    Err(kube::Error::Api(refusal)) if refusal.code == 404 => self.set(&path, "/status", status).await,
-                    set => set,
-                };
-                set.with_context(|| format!("cannot set the status of {id}"))?;
-                countdown.tick();
-            }
+        Ok(all)
+    }
+
+    /// Gives an object its owners and its status. `uids` has the live uid for each saved one.
+    async fn complete(&self, made: &Made<'_>, uids: &BTreeMap<String, String>, countdown: &Countdown) -> Result<()> {
+        let Made { id, path, .. } = made;
+        let owners = shape::owners(made.saved, uids);
+        if !owners.is_empty() {
+            let linked = self.set(path, "/metadata/ownerReferences", owners.into()).await;
+            linked.with_context(|| format!("cannot set the owners of {id}"))?;
+            countdown.tick();
+        }
+        // Kubernetes' own kinds get their status from what really runs.
+        let is_custom = id.group.contains('.') && !id.group.ends_with(".k8s.io");
+        if let Some(status) = shape::status(made.saved, made.generation).filter(|_| is_custom) {
+            let set = match self.set(&format!("{path}/status"), "/status", status.clone()).await {
+                Err(kube::Error::Api(refusal)) if refusal.code == 404 => self.set(path, "/status", status).await,
+                set => set,
+            };
+            set.with_context(|| format!("cannot set the status of {id}"))?;
+            countdown.tick();
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use bko_base::error::{self, Failure, one_line};
 use bko_base::printable::printable;
 use bko_engine::cli::{Global, Output, report};
 use futures::future::LocalBoxFuture;
+use futures::{StreamExt as _, stream};
 use serde::Serialize;
 
 use super::args::RestoreArgs;
@@ -13,6 +14,9 @@ use crate::contract::{Closing, Step, Verdict};
 use crate::failpoint::Countdown;
 use crate::layout::{Manifest, Opened};
 use crate::phrase;
+
+/// How many independent steps run at once.
+const STEPS_AT_ONCE: usize = 4;
 
 /// Steps in their order, and what a person should know before the first.
 pub(super) struct Plan<'a> {
@@ -31,9 +35,9 @@ pub(super) struct Plan<'a> {
 enum Work<'a> {
     /// It needs all that came before, and all that follows needs it.
     InOrder(LocalBoxFuture<'a, Result<(), Failure>>),
-    /// It needs none of its independent neighbours.
+    /// It needs none of its independent neighbours, and runs side by side with them.
     Independent(LocalBoxFuture<'a, anyhow::Result<()>>),
-    /// The same, and it says how things stand.
+    /// It says how things stand, and also runs after a failure.
     Closing(LocalBoxFuture<'a, anyhow::Result<Vec<Verdict>>>),
 }
 
@@ -165,28 +169,55 @@ async fn run(
     verdicts: &mut Vec<Verdict>,
     countdown: &Countdown,
 ) -> Result<(), Failure> {
-    let mut failed = Vec::new();
-    for (number, (line, work)) in (1..).zip(steps) {
-        if matches!(work, Work::InOrder(_)) && !failed.is_empty() {
-            break;
-        }
-        announce(number, &line);
+    let (mut failed, mut neighbours) = (Vec::new(), Vec::new());
+    let mut steps = (1..).zip(steps).peekable();
+    while let Some((number, (line, work))) = steps.next() {
         match work {
-            Work::InOrder(work) => work.await.map_err(|failure| Failure {
-                error: failure.error.map(|error| error.context(format!("cannot {line}"))),
-                ..failure
-            })?,
-            Work::Independent(work) => {
-                failed.extend(work.await.err().map(|error| format!("cannot {line}: {}", one_line(&error))));
+            Work::InOrder(_) if !failed.is_empty() => break,
+            Work::InOrder(work) => {
+                announce(number, &line);
+                work.await.map_err(|failure| Failure {
+                    error: failure.error.map(|error| error.context(format!("cannot {line}"))),
+                    ..failure
+                })?;
+                countdown.tick();
             }
-            Work::Closing(work) => match work.await {
-                Ok(found) => verdicts.extend(found),
-                Err(error) => failed.push(format!("cannot determine what was restored: {}", one_line(&error))),
-            },
+            Work::Independent(work) => {
+                neighbours.push((number, line, work));
+                if !matches!(steps.peek(), Some((_, (_, Work::Independent(_))))) {
+                    failed.extend(run_side_by_side(std::mem::take(&mut neighbours), &announce, countdown).await);
+                }
+            }
+            Work::Closing(work) => {
+                announce(number, &line);
+                match work.await {
+                    Ok(found) => verdicts.extend(found),
+                    Err(error) => failed.push(format!("cannot determine what was restored: {}", one_line(&error))),
+                }
+                countdown.tick();
+            }
         }
-        countdown.tick();
     }
     if failed.is_empty() { Ok(()) } else { Err(error::failed(failed.join("\n"))) }
+}
+
+/// Begins the steps in their order, and waits for all of them. Returns their failures in that order too.
+async fn run_side_by_side(
+    steps: Vec<(usize, String, LocalBoxFuture<'_, anyhow::Result<()>>)>,
+    announce: &impl Fn(usize, &str),
+    countdown: &Countdown,
+) -> Vec<String> {
+    let begun = stream::iter(steps).map(|(number, line, work)| {
+        announce(number, &line);
+        async move { work.await.map_err(|error| (number, format!("cannot {line}: {}", one_line(&error)))) }
+    });
+    let (mut running, mut failed) = (begun.buffer_unordered(STEPS_AT_ONCE), Vec::new());
+    while let Some(outcome) = running.next().await {
+        failed.extend(outcome.err());
+        countdown.tick();
+    }
+    failed.sort();
+    failed.into_iter().map(|(_, message)| message).collect()
 }
 
 fn unfinished(failure: Failure) -> Failure {
@@ -207,8 +238,11 @@ async fn confirm() -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
+    use std::time::Duration;
 
     use anyhow::anyhow;
+    use futures::FutureExt as _;
+    use tokio::sync::oneshot;
 
     use super::*;
 
@@ -227,6 +261,26 @@ mod tests {
         let failure = run(steps, announce, &mut Vec::new(), &Countdown::new(None)).await.unwrap_err();
         assert_eq!(begun.into_inner(), [1, 2, 3]);
         assert_eq!(failure.error.unwrap().to_string(), "cannot load one: no volume\ncannot load three: no key");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_step_holds_back_no_neighbour_and_failures_keep_the_order_of_the_plan() {
+        let (sender, receiver) = oneshot::channel();
+        let slow = receiver.map(|_| Err(anyhow!("no volume")));
+        let last = async move {
+            sender.send(()).unwrap();
+            Err(anyhow!("no key"))
+        };
+        let mut steps = vec![("load first".to_owned(), Work::Independent(Box::pin(slow)))];
+        for _ in 0..STEPS_AT_ONCE {
+            steps.push(("load".to_owned(), Work::Independent(Box::pin(async { Ok(()) }))));
+        }
+        steps.push(("load last".to_owned(), Work::Independent(Box::pin(last))));
+        let (begun, mut verdicts, countdown) = (RefCell::new(Vec::new()), Vec::new(), Countdown::new(None));
+        let all = run(steps, |number, _| begun.borrow_mut().push(number), &mut verdicts, &countdown);
+        let failure = tokio::time::timeout(Duration::from_secs(1), all).await.unwrap().unwrap_err();
+        assert_eq!(begun.into_inner(), Vec::from_iter(1..=STEPS_AT_ONCE + 2));
+        assert_eq!(failure.error.unwrap().to_string(), "cannot load first: no volume\ncannot load last: no key");
     }
 
     #[tokio::test]

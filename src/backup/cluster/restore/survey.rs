@@ -9,13 +9,14 @@ use bko_core::plan::Settings;
 use bko_core::profile::kept_defaults;
 use bko_engine::cli::Global;
 use bko_engine::cli::bundle::{self, BundleArgs};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
 
 use super::args::RestoreArgs;
 use super::journal::{Asked, Journal, Reached};
-use super::objects::{Objects, Standing};
+use super::objects::{OBJECTS_AT_ONCE, Objects, Standing};
 use super::shape::{self, Classes};
 use crate::api;
 use crate::installation::{self, Installation};
@@ -159,9 +160,11 @@ pub(super) struct Sorted<'a> {
 
 impl<'a> Sorted<'a> {
     pub(super) async fn of(objects: &Objects<'_>, saved: &[&'a Value]) -> anyhow::Result<Self> {
+        let looks = stream::iter(saved).map(|saved| objects.look(saved)).buffered(OBJECTS_AT_ONCE);
+        let standings: Vec<Standing> = looks.map_ok(|(standing, _)| standing).try_collect().await?;
         let mut sorted = Self::default();
-        for saved in saved {
-            match objects.look(saved).await?.0 {
+        for (saved, standing) in saved.iter().zip(standings) {
+            match standing {
                 Standing::Missing | Standing::Ours => sorted.missing.push(saved),
                 Standing::Differs => sorted.differing.push(saved),
                 Standing::Same => {}

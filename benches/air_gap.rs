@@ -21,7 +21,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
 
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 const LAYERS: u64 = 8;
 const LAYER_SIZE: u64 = 125_000_000;
@@ -60,14 +60,18 @@ async fn main() -> ExitCode {
 async fn measure() -> Result<()> {
     let (source, mut table) = (Registry::start(Kind::Distribution2)?, Table::new("air_gap"));
     publish(&source, LAYER_SIZE / report::divisor()).await?;
-    let [ours, theirs] = in_turn(report::rounds(3), async |side| turn(side, &source)).await?;
-    let mut row = |work: &str, unit: &str, figure: &dyn Fn(&Turn) -> f64| {
-        table.row(work, unit, &each(&ours, figure), "skopeo", &each(&theirs, figure))
-    };
-    for (step, (work, _)) in STEPS.iter().enumerate() {
-        row(work, "s", &|turn| turn.seconds[step])?;
-    }
-    row("the peak of memory in these steps", "MiB", &|turn| turn.mebibytes)?;
+    let side = async |side: usize| turn(side, &source);
+    table
+        .compare(3, side, |table, [ours, theirs]| {
+            let mut row = |work: &str, unit: &str, figure: &dyn Fn(&Turn) -> f64| {
+                table.row(work, unit, &each(ours, figure), "skopeo", &each(theirs, figure))
+            };
+            for (step, (work, _)) in STEPS.iter().enumerate() {
+                row(work, "s", &|turn| turn.seconds[step])?;
+            }
+            row("the peak of memory in these steps", "MiB", &|turn| turn.mebibytes)
+        })
+        .await?;
     table.print();
     Ok(())
 }

@@ -42,7 +42,7 @@ use tokio::time::sleep;
 use fixture::{Platform, path};
 use process::Process;
 use project::{Project, text, token};
-use report::{Table, each, in_turn, median, percentile, rounds};
+use report::{Table, each, median, percentile, rounds};
 
 const APPS: u64 = 1000;
 const AT_ONCE: usize = 100;
@@ -81,26 +81,37 @@ async fn measure(cluster: &Cluster) -> Result<()> {
     eprintln!("{count} apps were made in {:.0?}", begun.elapsed());
 
     let sides = |count: usize| [Side::Apps(&apps[..count]), Side::Bare(&bare[..count])];
-    let alone = in_turn(rounds(5), async |side| deploy(cluster, sides(1)[side]).await).await?;
-    let [ours, theirs] = alone.map(|all| each(&all, |one| one.median * 1e3));
-    table.row("a deploy, until its Deployment changes", "ms", &ours, PATCHING, &theirs)?;
+    let alone = async |side: usize| deploy(cluster, sides(1)[side]).await;
+    table
+        .compare(5, alone, |table, [ours, theirs]| {
+            let [ours, theirs] = [ours, theirs].map(|all| each(all, |one| one.median * 1e3));
+            table.row("a deploy, until its Deployment changes", "ms", &ours, PATCHING, &theirs)
+        })
+        .await?;
 
-    let all: [_; 2] = in_turn(rounds(3), async |side| deploy(cluster, sides(at_once)[side]).await).await?;
-    let mut row = |work: &str, unit, figure: fn(&Deploys) -> f64| {
-        table.row(work, unit, &each(&all[0], figure), PATCHING, &each(&all[1], figure))
-    };
-    row(&format!("{at_once} deploys at once, median"), "s", |it| it.median)?;
-    row("their 99th percentile", "s", |it| it.worst)?;
-    row("requests of each, with the client's", "", |it| it.requests)?;
-    row("the API server's processor time for each, until it is live", "ms", |it| it.api_server * 1e3)?;
-    let (own, theirs) = (each(&all[0], |it| it.controller * 1e3), each(&all[0], |it| it.api_server * 1e3));
-    table.row("the controller's processor time for each", "ms", &own, "the API server", &theirs)?;
+    let together = async |side: usize| deploy(cluster, sides(at_once)[side]).await;
+    table
+        .compare(3, together, |table, [ours, bare]| {
+            let mut row = |work: &str, unit, figure: fn(&Deploys) -> f64| {
+                table.row(work, unit, &each(ours, figure), PATCHING, &each(bare, figure))
+            };
+            row(&format!("{at_once} deploys at once, median"), "s", |it| it.median)?;
+            row("their 99th percentile", "s", |it| it.worst)?;
+            row("requests of each, with the client's", "", |it| it.requests)?;
+            row("the API server's processor time for each, until it is live", "ms", |it| it.api_server * 1e3)?;
+            let (own, theirs) = (each(ours, |it| it.controller * 1e3), each(ours, |it| it.api_server * 1e3));
+            table.row("the controller's processor time for each", "ms", &own, "the API server", &theirs)
+        })
+        .await?;
 
     let start = async |side| if side == 0 { restart(cluster, platform, count).await } else { list_all(platform).await };
-    let [ours, theirs] = in_turn(rounds(3), start).await?;
-    let (seconds, floor) = (each(&ours, |it| it.seconds), each(&theirs, |it| it.seconds));
-    table.row(&format!("a restart with {count} apps"), "s", &seconds, "one list of each kind", &floor)?;
-    table.row("the controller's memory after it", "MiB", &each(&ours, |it| it.memory), "without an app", &empty)?;
+    table
+        .compare(3, start, |table, [ours, theirs]| {
+            let (seconds, floor) = (each(ours, |it| it.seconds), each(theirs, |it| it.seconds));
+            table.row(&format!("a restart with {count} apps"), "s", &seconds, "one list of each kind", &floor)?;
+            table.row("the controller's memory after it", "MiB", &each(ours, |it| it.memory), "without an app", &empty)
+        })
+        .await?;
     table.print();
     Ok(())
 }

@@ -23,7 +23,7 @@ use bko_testkit::tools::Tools;
 use bko_testkit::{DEADLINE, sandbox};
 
 use jobs::Job;
-use report::{Table, in_turn, rounds};
+use report::Table;
 
 const REGISTRY: &str = "127.0.0.1:5000";
 const REGISTRY_PORT: &str = "--host-port=5000";
@@ -97,7 +97,8 @@ async fn changed_lines(tools: &Tools, farm: &mut Farm, job: &mut Job, table: &mu
     let by_hand = Daemon::start(tools, "kept").await?;
     by_hand.build(job, Instant::now(), &[&export]).await?;
     job.on_the_farm(farm.prepared("build", &[])).await?;
-    let [warm, woken, kept, new] = in_turn(rounds(3), async |side| {
+    let language = job.project.language;
+    let side = async |side: usize| {
         job.change()?;
         match side {
             0 => job.on_the_farm(farm.prepared("build", &[])).await,
@@ -113,12 +114,20 @@ async fn changed_lines(tools: &Tools, farm: &mut Farm, job: &mut Job, table: &mu
                 daemon.remove().map(|()| took)
             }
         }
-    })
-    .await?;
-    let language = job.project.language;
-    table.row(&format!("{language}, warm"), "s", &warm, "a new `buildkitd` with a cache in the registry", &new)?;
-    table.row(&format!("{language}, warm"), "s", &warm, "a `buildkitd` kept by hand", &kept)?;
-    table.row(&format!("{language}, woken from zero"), "s", &woken, "a `buildkitd` kept by hand", &kept)?;
+    };
+    table
+        .compare(3, side, |table, [warm, woken, kept, new]| {
+            table.row(
+                &format!("{language}, warm"),
+                "s",
+                warm,
+                "a new `buildkitd` with a cache in the registry",
+                new,
+            )?;
+            table.row(&format!("{language}, warm"), "s", warm, "a `buildkitd` kept by hand", kept)?;
+            table.row(&format!("{language}, woken from zero"), "s", woken, "a `buildkitd` kept by hand", kept)
+        })
+        .await?;
     by_hand.remove()
 }
 
@@ -132,14 +141,13 @@ async fn lost_cache(tools: &Tools, plain: &mut Farm, job: &Job, table: &mut Tabl
     farm.start().await?;
     job.on_the_farm(farm.prepared("build", &[])).await?;
     ensure!(!s3.list("manifests/").await?.is_empty(), "nothing was exported:\n{}", farm.said());
-    let [back, cold] = in_turn(rounds(3), async |side| {
+    let side = async |side: usize| {
         let farm = if side == 0 { &mut farm } else { &mut *plain };
         end(farm, "rm", job).await?;
         job.on_the_farm(farm.prepared("build", &[])).await
-    })
-    .await?;
+    };
     let work = format!("{}, the same commit with a lost cache that is in S3", job.project.language);
-    table.row(&work, "s", &back, "a cold build", &cold)?;
+    table.compare(3, side, |table, [back, cold]| table.row(&work, "s", back, "a cold build", cold)).await?;
     farm.stop().await
 }
 

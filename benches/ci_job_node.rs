@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use jobs::Job;
-use report::{Table, in_turn, rounds};
+use report::Table;
 
 /// The name of the bare pod, and of its claim.
 const BARE: &str = "bare";
@@ -144,7 +144,8 @@ async fn changed_lines(cluster: &Cluster<'_>, job: &mut Job, bare: SocketAddr, t
     let mut held = cluster.hold(job).await?;
     cluster.build(job).await?;
     cluster.build_by_hand(job, bare).await?;
-    let [warm, woken, kept] = in_turn(rounds(3), async |side| {
+    let (language, peer) = (job.project.language, "a bare pod kept by hand, without a gateway");
+    let side = async |side: usize| {
         job.change()?;
         match side {
             0 => cluster.farm.complete(&held).await?,
@@ -157,17 +158,19 @@ async fn changed_lines(cluster: &Cluster<'_>, job: &mut Job, bare: SocketAddr, t
         let took = cluster.build(job).await?;
         held = cluster.hold(job).await?;
         Ok(took)
-    })
-    .await?;
-    let (language, peer) = (job.project.language, "a bare pod kept by hand, without a gateway");
-    table.row(&format!("{language}, warm"), "s", &warm, peer, &kept)?;
-    table.row(&format!("{language}, woken from zero"), "s", &woken, peer, &kept)?;
+    };
+    table
+        .compare(3, side, |table, [warm, woken, kept]| {
+            table.row(&format!("{language}, warm"), "s", warm, peer, kept)?;
+            table.row(&format!("{language}, woken from zero"), "s", woken, peer, kept)
+        })
+        .await?;
     cluster.let_sleep(&held).await
 }
 
 /// Both volumes hold the same builds.
 async fn wakes(cluster: &Cluster<'_>, job: &Job, bare: &Pod, table: &mut Table) -> Result<()> {
-    let [woken, started] = in_turn(rounds(5), async |side| {
+    let side = async |side: usize| {
         any_moment().await;
         if side == 0 {
             let held = cluster.hold(job).await?;
@@ -177,9 +180,9 @@ async fn wakes(cluster: &Cluster<'_>, job: &Job, bare: &Pod, table: &mut Table) 
         cluster.start(bare).await?;
         let took = begun.elapsed().as_secs_f64();
         cluster.end_bare_pod().await.map(|()| took)
-    })
-    .await?;
-    table.row("a wake, until `/route` answers", "s", &woken, "a bare pod, until it is ready", &started)
+    };
+    let (work, floor) = ("a wake, until `/route` answers", "a bare pod, until it is ready");
+    table.compare(5, side, |table, [woken, started]| table.row(work, "s", woken, floor, started)).await.map(drop)
 }
 
 async fn measure(node: &Node) -> Result<()> {

@@ -20,7 +20,7 @@ use bko_testkit::s3::S3;
 use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, Tier, eventually};
 use job::{LOG, Server};
-use report::{Table, in_turn};
+use report::Table;
 
 const SECONDS: u64 = 25;
 /// The slot stays at the start of the segment that was last stored, so this is one more being sent.
@@ -47,13 +47,12 @@ fn main() -> ExitCode {
 async fn compare(Location { tools, s3 }: &Location) -> Result<()> {
     let seconds = SECONDS.div_ceil(report::divisor());
     let server = Server::start(tools, 18, "--shared_buffers=256MB").await?;
-    let [with, without] = in_turn(report::rounds(3), async |side| match side {
+    let side = async |side: usize| match side {
         0 => with_backup(&server, s3, seconds).await,
         _ => measure(&server, seconds).await,
-    })
-    .await?;
-    let mut table = Table::new("database_log");
-    table.row("transactions a second while the log is backed up", "", &with, "without the backup", &without)?;
+    };
+    let (mut table, work) = (Table::new("database_log"), "transactions a second while the log is backed up");
+    table.compare(3, side, |table, [with, without]| table.row(work, "", with, "without the backup", without)).await?;
     table.print();
     Ok(())
 }

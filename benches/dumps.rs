@@ -16,7 +16,7 @@ use anyhow::Result;
 use bko_testkit::tools::Tools;
 use bko_testkit::{Tier, process};
 use job::{Job, Servers, sh};
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 /// With its index, a row takes about 205 bytes.
 const ROWS_PER_MB: u64 = 4900;
@@ -55,7 +55,7 @@ async fn compare(servers: &Servers) -> Result<()> {
     servers.postgres.sql(DATABASE, "VACUUM FREEZE").await?;
     let size = servers.postgres.sql(DATABASE, "SELECT pg_database_size(current_database()) / 1000000").await?;
     let mut runs = 0;
-    let [ours, theirs] = in_turn(report::rounds(3), async |side| {
+    let side = async |side: usize| {
         runs += 1;
         let mut job = servers.job(DATABASE, &format!("run{runs}")).await?;
         let folder = job.folder.display().to_string();
@@ -64,16 +64,19 @@ async fn compare(servers: &Servers) -> Result<()> {
         (job.order.place.recipients, job.order.name) = (vec![recipient.clone()], Some("20260301-020000".into()));
         let run = if side == 0 { backup(&job).await? } else { by_hand(servers, &job, &recipient).await? };
         std::fs::remove_dir_all(folder)?;
-        Ok(run)
-    })
-    .await?;
-    let (mut table, plain) = (Table::new("dumps"), "`pg_dump \\| age`");
-    let mut row = |work: &str, unit, peer, figure: fn(&Run) -> f64| {
-        table.row(work, unit, &each(&ours, figure), peer, &each(&theirs, figure))
+        anyhow::Ok(run)
     };
-    row(&format!("a database of {size} MB is dumped, uploaded and read back"), "s", plain, |run| run.stored)?;
-    row("the same with the proof", "s", "that, and `pg_restore`", |run| run.proved)?;
-    row("its memory", "MiB", plain, |run| run.mebibytes)?;
+    let (mut table, plain) = (Table::new("dumps"), "`pg_dump \\| age`");
+    table
+        .compare(3, side, |table, [ours, theirs]| {
+            let mut row = |work: &str, unit, peer, figure: fn(&Run) -> f64| {
+                table.row(work, unit, &each(ours, figure), peer, &each(theirs, figure))
+            };
+            row(&format!("a database of {size} MB is dumped, uploaded and read back"), "s", plain, |run| run.stored)?;
+            row("the same with the proof", "s", "that, and `pg_restore`", |run| run.proved)?;
+            row("its memory", "MiB", plain, |run| run.mebibytes)
+        })
+        .await?;
     table.print();
     Ok(())
 }

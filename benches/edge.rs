@@ -228,19 +228,24 @@ async fn requests(world: &World, authority: &str, table: &mut Table) -> Result<(
         Side { proxy: ours, app: CLOSED, flags: "", processes: &both },
         Side { proxy: ours, app: CLOSED, flags: "--script new.lua", processes: &both },
     ];
-    let [public, plain, counting, same, new] =
-        in_turn(rounds(5), async |side| load(world, &sides[side], &cookie).await).await?;
-    let mut row = |work: &str, unit: &str, figure: fn(&Load) -> f64, ours: &[Load], peer: &str, theirs: &[Load]| {
-        table.row(work, unit, &each(ours, figure), peer, &each(theirs, figure))
-    };
-    let (hand, open) = ("Traefik by hand", "a public app");
-    row("requests a second to a public app", "", |it| it.per_second, &public, hand, &plain)?;
-    row("the same", "", |it| it.per_second, &public, "Traefik by hand, with the same metrics", &counting)?;
-    row("their 99th percentile", "ms", |it| it.p99_millis, &public, hand, &plain)?;
-    row("Traefik's processor time for one", "µs", |it| it.micros, &public, hand, &plain)?;
-    row("requests a second behind the sign-in, with the same cookies", "", |it| it.per_second, &same, open, &public)?;
-    row("the same, with other cookies each time", "", |it| it.per_second, &new, open, &public)?;
-    row("processor time of Traefik and the console for one of those", "µs", |it| it.micros, &new, open, &public)?;
+    let side = async |side: usize| load(world, &sides[side], &cookie).await;
+    table
+        .compare(5, side, |table, [public, plain, counting, same, new]| {
+            let mut row =
+                |work: &str, unit: &str, figure: fn(&Load) -> f64, ours: &[Load], peer: &str, theirs: &[Load]| {
+                    table.row(work, unit, &each(ours, figure), peer, &each(theirs, figure))
+                };
+            let (hand, open) = ("Traefik by hand", "a public app");
+            row("requests a second to a public app", "", |it| it.per_second, public, hand, plain)?;
+            row("the same", "", |it| it.per_second, public, "Traefik by hand, with the same metrics", counting)?;
+            row("their 99th percentile", "ms", |it| it.p99_millis, public, hand, plain)?;
+            row("Traefik's processor time for one", "µs", |it| it.micros, public, hand, plain)?;
+            let signed_in = "requests a second behind the sign-in, with the same cookies";
+            row(signed_in, "", |it| it.per_second, same, open, public)?;
+            row("the same, with other cookies each time", "", |it| it.per_second, new, open, public)?;
+            row("processor time of Traefik and the console for one of those", "µs", |it| it.micros, new, open, public)
+        })
+        .await?;
     world.sh("", "kubectl delete pods plain counting --now").await.map(drop)
 }
 
@@ -269,24 +274,31 @@ async fn new_route(world: &World, client: &reqwest::Client) -> Result<Route> {
 async fn routes(world: &World, authority: &str, table: &mut Table) -> Result<()> {
     let service = SocketAddr::new(world.address(edge::NAMESPACE, edge::NAME).await?.parse()?, 443);
     let client = https::client(authority, service)?.build()?;
-    let among = async |present: u64, wanted: u64| {
+    let grow = async |present: u64, wanted: u64| {
         // Traefik would read all routes again for each that is made.
         scale_edge(world, 0).await?;
         let others = (present..wanted).map(|number| format!("other-{number}"));
         world.stage(&format!("{wanted} apps"), create(world, others, 0)).await?;
         scale_edge(world, 2).await?;
         sleep(REST).await;
-        let [routes] = in_turn(rounds(5), async |_| new_route(world, &client).await).await?;
-        anyhow::Ok(routes)
+        anyhow::Ok(())
     };
     let most = (MANY / report::divisor()).max(FEW);
-    let (few, many) = (among(2, FEW).await?, among(FEW, most).await?);
-    let mut row = |work: &str, unit: &str, figure: fn(&Route) -> f64| {
-        let (work, peer) = (format!("{work} among {most} apps"), format!("among {FEW}"));
-        table.row(&work, unit, &each(&many, figure), &peer, &each(&few, figure))
-    };
-    row("a new route", "s", |it| it.seconds)?;
-    row("the memory of one Traefik", "MiB", |it| it.mebibytes)
+    grow(2, FEW).await?;
+    let [few] = in_turn(rounds(5), async |_| new_route(world, &client).await).await?;
+    grow(FEW, most).await?;
+    let round = async |_: usize| new_route(world, &client).await;
+    table
+        .compare(5, round, |table, [many]| {
+            let mut row = |work: &str, unit: &str, figure: fn(&Route) -> f64| {
+                let (work, peer) = (format!("{work} among {most} apps"), format!("among {FEW}"));
+                table.row(&work, unit, &each(many, figure), &peer, &each(&few, figure))
+            };
+            row("a new route", "s", |it| it.seconds)?;
+            row("the memory of one Traefik", "MiB", |it| it.mebibytes)
+        })
+        .await?;
+    Ok(())
 }
 
 async fn measure(world: &World) -> Result<()> {

@@ -18,7 +18,7 @@ use bko_testkit::host::{self, Farm, PROGRAMS, ROOM, Who, cached};
 use bko_testkit::process::combined_output;
 use bko_testkit::tools::Tools;
 
-use report::{Table, in_turn, rounds};
+use report::{Table, in_turn};
 use workstation::Workstation;
 
 /// The verb of each side, and what follows its routing options.
@@ -59,14 +59,16 @@ async fn measure(tools: &Tools) -> Result<()> {
     in_turn::<2, _>(1, async |side| Ok(build(&farm, &user, side, 0).await?.0)).await?;
     let (mut table, mut word) = (Table::new("exec"), 0);
     for (work, is_cached) in [("a cached build", true), ("a build with a changed step", false)] {
-        let [through_exec, direct] = in_turn(rounds(9), async |side| {
+        let side = async |side: usize| {
             word += usize::from(!is_cached);
             let (took, said) = build(&farm, &user, side, word).await?;
             ensure!(cached(&said) == is_cached, "{work}:\n{said}");
-            Ok(took)
-        })
-        .await?;
-        table.row(work, "ms", &through_exec, "`bko-install build --load`", &direct)?;
+            anyhow::Ok(took)
+        };
+        let peer = "`bko-install build --load`";
+        table
+            .compare(9, side, |table, [through_exec, direct]| table.row(work, "ms", through_exec, peer, direct))
+            .await?;
     }
     table.print();
     farm.stop().await

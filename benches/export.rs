@@ -12,7 +12,7 @@ use anyhow::Result;
 use bko_testkit::executable::executable;
 use bko_testkit::service::finish;
 
-use report::{Table, in_turn};
+use report::Table;
 
 /// A profile that has so many of something, and the manifests of its own component.
 type Input = fn(u64) -> (String, String);
@@ -29,8 +29,9 @@ async fn measure() -> Result<()> {
     for (work, count, input) in WORK {
         let few = (count / 10 / report::divisor()).max(1);
         let counts = [few * 10, few];
-        let [large, small] = in_turn(report::rounds(5), async |side| seconds(input(counts[side]))).await?;
-        table.row(&format!("{} {work}", counts[0]), "s", &large, &format!("{few} of them"), &small)?;
+        let side = async |side: usize| seconds(input(counts[side]));
+        let (work, peer) = (format!("{} {work}", counts[0]), format!("{few} of them"));
+        table.compare(5, side, |table, [large, small]| table.row(&work, "s", large, &peer, small)).await?;
     }
     table.print();
     Ok(())

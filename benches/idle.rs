@@ -81,25 +81,28 @@ async fn round(world: &World) -> Result<[Costs; 2]> {
     }
     sides[0].requests = requests.rate(|asked| asked.verb != "watch");
     sides[1].requests = (answered(world).await? - first) * 60.0 / seconds - sides[0].requests;
-    eprintln!("{requests}\n{sides:.1?}");
+    eprintln!("{requests}");
     Ok(sides)
 }
 
 async fn measure(world: &World) -> Result<()> {
     idle::prepare(world).await?;
-    let (mut table, mut rounds) = (Table::new("idle"), Vec::new());
-    for _ in 0..report::rounds(3) {
-        rounds.push(round(world).await?);
-    }
+    let mut table = Table::new("idle");
+    // One round measures both sides at once.
+    let both = async |_: usize| round(world).await;
+    table
+        .compare(3, both, |table, [rounds]| {
+            let mut row = |work, unit, figure: fn(&Costs) -> f64| {
+                let [ours, theirs] = [0, 1].map(|side: usize| each(rounds, |sides| figure(&sides[side])));
+                table.row(work, unit, &ours, "Kubernetes itself", &theirs)
+            };
+            row("requests to the API server, without watches", "a minute", |it| it.requests)?;
+            row("processor time", "ms a second", |it| it.processor)?;
+            row("proportional set size", "MiB", |it| it.memory)?;
+            row("of that, anonymous memory", "MiB", |it| it.anonymous)
+        })
+        .await?;
     eprintln!("{}", Memory::now(world).await?);
-    let mut row = |work, unit, figure: fn(&Costs) -> f64| {
-        let [ours, theirs] = [0, 1].map(|side| each(&rounds, |sides| figure(&sides[side])));
-        table.row(work, unit, &ours, "Kubernetes itself", &theirs)
-    };
-    row("requests to the API server, without watches", "a minute", |it| it.requests)?;
-    row("processor time", "ms a second", |it| it.processor)?;
-    row("proportional set size", "MiB", |it| it.memory)?;
-    row("of that, anonymous memory", "MiB", |it| it.anonymous)?;
     table.print();
     Ok(())
 }

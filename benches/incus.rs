@@ -14,7 +14,7 @@ use bko_testkit::host::{Farm, Who, cached};
 use bko_testkit::incus::{Incus, state_on_disk};
 use bko_testkit::tools::Tools;
 
-use report::{Table, each, in_turn, rounds};
+use report::{Table, each};
 
 const REPO: &str = "github.com/acme/shop";
 
@@ -70,12 +70,16 @@ async fn measure(tools: &Tools) -> anyhow::Result<()> {
         number += 1;
         round(&incus, &mut farms[side], number).await
     };
-    let [containers, processes] = in_turn(rounds(3), side).await?;
     let mut table = Table::new("incus");
-    for (row, work) in ROWS.iter().enumerate() {
-        let [ours, theirs] = [&containers, &processes].map(|rounds| each(rounds, |took| took[row]));
-        table.row(work, "ms", &ours, "daemons as processes", &theirs)?;
-    }
+    table
+        .compare(3, side, |table, [containers, processes]| {
+            for (row, work) in ROWS.iter().enumerate() {
+                let [ours, theirs] = [containers, processes].map(|rounds| each(rounds, |took| took[row]));
+                table.row(work, "ms", &ours, "daemons as processes", &theirs)?;
+            }
+            Ok(())
+        })
+        .await?;
     table.print();
     for farm in &mut farms {
         farm.stop().await?;

@@ -29,7 +29,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use report::{Table, in_turn, rounds};
+use report::Table;
 
 const LINES: u64 = 1_000_000;
 const LINES_PER_REQUEST: u64 = 50_000;
@@ -148,8 +148,9 @@ async fn measure(cluster: &Cluster) -> Result<()> {
         ("the newest 500 of a million matches", "method", SHOWN.min(lines)),
     ] {
         eventually("the first search", async || search(true, &uid, text, want).await).await?;
-        let [ours, theirs] = in_turn(rounds(5), async |side| search(side == 0, &uid, text, want).await).await?;
-        table.row(work, "ms", &ours, "the store's own query", &theirs)?;
+        let side = async |side: usize| search(side == 0, &uid, text, want).await;
+        let peer = "the store's own query";
+        table.compare(5, side, |table, [ours, theirs]| table.row(work, "ms", ours, peer, theirs)).await?;
     }
     table.row("memory that the idle store adds", "MiB", &[idle], "the aim", &[MEMORY_AIM])?;
     table.row("the same right after these searches", "MiB", &[added()?], "when idle", &[idle])?;

@@ -20,7 +20,7 @@ use bko_testkit::tools::Tools;
 use bko_testkit::{Tier, process};
 use job::{Job, Servers, sh};
 use mariadb_server::MariaDb;
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 /// A row takes about 160 bytes of SQL.
 const ROWS_PER_MB: u64 = 6250;
@@ -60,7 +60,7 @@ async fn compare(servers: &Servers) -> Result<()> {
         server
             .sql(&format!("CREATE OR REPLACE TABLE t (PRIMARY KEY (id)) SELECT {columns} FROM seq_1_to_{rows}"))
             .await?;
-        let [ours, theirs] = in_turn(report::rounds(3), async |side| {
+        let side = async |side: usize| {
             runs += 1;
             let mut job = server.job(servers, &format!("run{runs}")).await?;
             let folder = job.folder.display().to_string();
@@ -69,17 +69,19 @@ async fn compare(servers: &Servers) -> Result<()> {
             (job.order.place.recipients, job.order.name) = (vec![recipient.clone()], Some("20260301-020000".into()));
             let run = if side == 0 { backup(&job).await? } else { by_hand(&server, &job, &recipient).await? };
             std::fs::remove_dir_all(folder)?;
-            Ok(run)
-        })
-        .await?;
-        let mut row = |work: &str, unit, figure: fn(&Run) -> f64| {
-            table.row(work, unit, &each(&ours, figure), plain, &each(&theirs, figure))
+            anyhow::Ok(run)
         };
-        row(&format!("a MariaDB with {} MB of rows is dumped and encrypted", rows / ROWS_PER_MB), "s", |run| {
-            run.dumped
-        })?;
-        row("the same, uploaded and read back", "s", |run| run.stored)?;
-        row("its memory", "MiB", |run| run.mebibytes)?;
+        let work = format!("a MariaDB with {} MB of rows is dumped and encrypted", rows / ROWS_PER_MB);
+        table
+            .compare(3, side, |table, [ours, theirs]| {
+                let mut row = |work: &str, unit, figure: fn(&Run) -> f64| {
+                    table.row(work, unit, &each(ours, figure), plain, &each(theirs, figure))
+                };
+                row(&work, "s", |run| run.dumped)?;
+                row("the same, uploaded and read back", "s", |run| run.stored)?;
+                row("its memory", "MiB", |run| run.mebibytes)
+            })
+            .await?;
     }
     table.print();
     server.stop()

@@ -28,7 +28,7 @@ use kube::api::{Api, DynamicObject, ListParams, WatchEvent, WatchParams};
 use serde_json::{Value, json};
 
 use fixture::{Delivery, condition, resource};
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 const PASSWORD: &str = "password";
 /// golang-migrate speaks ClickHouse's native protocol.
@@ -127,10 +127,17 @@ impl Servers {
         Ok(Self { delivery, registry, postgres, clickhouse })
     }
 
-    /// The seconds of our side and of the peer.
-    async fn compare(&self, history: History, span: Span) -> Result<[Vec<f64>; 2]> {
+    /// Adds a row of our side and the peer. A second counts as `scale` of the `unit`.
+    async fn compare(
+        &self,
+        history: History,
+        span: Span,
+        table: &mut Table,
+        work: &str,
+        (unit, scale): (&str, f64),
+    ) -> Result<()> {
         let mut turns = 0;
-        in_turn(report::rounds(3), async |side| {
+        let side = async |side: usize| {
             turns += 1;
             let name = format!("{}{}{span:?}{turns}", history.connector(), history.count).to_lowercase();
             match history.engine {
@@ -142,8 +149,14 @@ impl Servers {
                 _ => self.theirs(&name, history).await?,
             };
             self.check(&name, history).await.map(|()| seconds)
-        })
-        .await
+        };
+        table
+            .compare(3, side, |table, [ours, theirs]| {
+                let [ours, theirs] = [ours, theirs].map(|side| each(side, |seconds| seconds * scale));
+                table.row(work, unit, &ours, history.peer(), &theirs)
+            })
+            .await?;
+        Ok(())
     }
 
     async fn theirs(&self, name: &str, history: History) -> Result<f64> {
@@ -265,14 +278,13 @@ async fn measure(cluster: &Cluster) -> Result<()> {
     let divisor = usize::try_from(report::divisor())?;
     for (engine, server) in [(Engine::Postgres, "PostgreSQL"), (Engine::ClickHouse, "ClickHouse")] {
         let history = History { engine, count: 200_usize.div_ceil(divisor) };
-        let sides = Box::pin(servers.compare(history, Span::Run)).await?;
-        let [ours, theirs] = sides.map(|side| each(&side, |seconds| seconds * 1000.0 / history.count as f64));
-        table.row(&format!("one of {} migrations on {server}", history.count), "ms", &ours, history.peer(), &theirs)?;
+        let (work, unit) =
+            (format!("one of {} migrations on {server}", history.count), ("ms", 1000.0 / history.count as f64));
+        Box::pin(servers.compare(history, Span::Run, &mut table, &work, unit)).await?;
     }
     let history = History { engine: Engine::Postgres, count: 200_usize.div_ceil(divisor) };
-    let [ours, theirs] = Box::pin(servers.compare(history, Span::Promotion)).await?;
     let work = format!("from a promotion with {} migrations to its Job", history.count);
-    table.row(&work, "s", &ours, history.peer(), &theirs)?;
+    Box::pin(servers.compare(history, Span::Promotion, &mut table, &work, ("s", 1.0))).await?;
     table.print();
     Ok(())
 }

@@ -23,7 +23,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use report::{Table, divisor, each, in_turn, rounds};
+use report::{Table, divisor, each, in_turn};
 
 const REPO: &str = "github.com/acme/shop";
 
@@ -107,13 +107,16 @@ async fn builds(tools: &Tools, table: &mut Table) -> Result<()> {
     };
     // This round fills the caches.
     in_turn::<3, _>(1, &mut side).await?;
-    let sides: [_; 3] = in_turn(rounds(5), side).await?;
-    ensure!(sides.iter().flatten().all(|builds| builds.are_cached), "a build ran its step: {sides:?}");
-    let [root, ordinary, hand] = sides.each_ref().map(|side| each(side, |builds| builds.woken));
-    table.row("a wake and a cached build", "ms", &root, "`buildkitd`, started by hand", &hand)?;
-    table.row("the same as an ordinary user", "ms", &ordinary, "as root", &root)?;
-    let [root, _, hand] = sides.each_ref().map(|side| each(side, |builds| builds.warm));
-    table.row("a cached build on a warm daemon", "ms", &root, "`buildkitd`, kept by hand", &hand)?;
+    table
+        .compare(5, side, |table, sides: &[Vec<Builds>; 3]| {
+            ensure!(sides.iter().flatten().all(|builds| builds.are_cached), "a build ran its step: {sides:?}");
+            let [root, ordinary, hand] = sides.each_ref().map(|side| each(side, |builds| builds.woken));
+            table.row("a wake and a cached build", "ms", &root, "`buildkitd`, started by hand", &hand)?;
+            table.row("the same as an ordinary user", "ms", &ordinary, "as root", &root)?;
+            let [root, _, hand] = sides.each_ref().map(|side| each(side, |builds| builds.warm));
+            table.row("a cached build on a warm daemon", "ms", &root, "`buildkitd`, kept by hand", &hand)
+        })
+        .await?;
     for farm in &mut farms {
         farm.stop().await?;
     }
@@ -157,8 +160,8 @@ async fn memory(tools: &Tools, table: &mut Table) -> Result<()> {
         farm.stop().await?;
         Ok(resident.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
     };
-    let [many, one] = in_turn(rounds(3), side).await?;
-    table.row(&format!("memory with {} idle projects", counts[0]), "MiB", &many, "with one", &one)
+    let work = format!("memory with {} idle projects", counts[0]);
+    table.compare(3, side, |table, [many, one]| table.row(&work, "MiB", many, "with one", one)).await.map(drop)
 }
 
 async fn measure(tools: &Tools) -> Result<()> {

@@ -17,7 +17,7 @@ use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::{finish, program};
 
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 const FILES: u64 = 2000;
 const FILE_SIZE: usize = 100_000;
@@ -53,15 +53,19 @@ fn main() -> ExitCode {
 async fn measure() -> Result<()> {
     let (work, mut table) = (tempfile::tempdir()?, Table::new("packages"));
     source(&work.path().join("source"), FILES / report::divisor())?;
-    let [ours, theirs] = in_turn(report::rounds(3), async |side| turn(side, work.path())).await?;
-    let mut row = |work: &str, unit: &str, figure: &dyn Fn(&Turn) -> f64| {
-        table.row(work, unit, &each(&ours, figure), "oras", &each(&theirs, figure))
-    };
-    for (step, (work, _)) in STEPS.iter().enumerate() {
-        row(work, "s", &|turn| turn.seconds[step])?;
-    }
-    row("its size", "MB", &|turn| turn.megabytes)?;
-    row("the peak of memory in these steps", "MiB", &|turn| turn.mebibytes)?;
+    let side = async |side: usize| turn(side, work.path());
+    table
+        .compare(3, side, |table, [ours, theirs]| {
+            let mut row = |work: &str, unit: &str, figure: &dyn Fn(&Turn) -> f64| {
+                table.row(work, unit, &each(ours, figure), "oras", &each(theirs, figure))
+            };
+            for (step, (work, _)) in STEPS.iter().enumerate() {
+                row(work, "s", &|turn| turn.seconds[step])?;
+            }
+            row("its size", "MB", &|turn| turn.megabytes)?;
+            row("the peak of memory in these steps", "MiB", &|turn| turn.mebibytes)
+        })
+        .await?;
     table.print();
     Ok(())
 }

@@ -16,7 +16,7 @@ use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::finish;
 
-use report::{Table, in_turn};
+use report::Table;
 
 const FEW: u64 = 10;
 const CELL: &str = "gitops/envs/dev/cells/c0";
@@ -32,7 +32,7 @@ async fn measure() -> Result<()> {
     tree(home, "large", many, &registry.prefix())?;
     tree(home, "small", FEW, &registry.prefix())?;
     let mut turns = [0; 3];
-    let [large, small, by_hand] = in_turn(report::rounds(9), async |side| {
+    let side = async |side: usize| {
         turns[side] += 1;
         let version = format!("{}.0.0", turns[side] % 2 + 1);
         let promote = |tree| format!("\"$BKO\" pkg promote sales/totals {version} --to dev --dir {tree} --git");
@@ -43,12 +43,15 @@ async fn measure() -> Result<()> {
         let (script, begun) = (&[promote("large"), promote("small"), by_hand][side], Instant::now());
         let said = sh(home, script)?;
         ensure!(!said.contains("unchanged"), "{said}");
-        Ok(begun.elapsed().as_secs_f64())
-    })
-    .await?;
+        anyhow::Ok(begun.elapsed().as_secs_f64())
+    };
     let (mut table, work) = (Table::new("promotion"), format!("promote one of {many} packages"));
-    table.row(&work, "s", &large, &format!("one of {FEW}"), &small)?;
-    table.row(&work, "s", &large, "pull, edit, commit and push by hand", &by_hand)?;
+    table
+        .compare(9, side, |table, [large, small, by_hand]| {
+            table.row(&work, "s", large, &format!("one of {FEW}"), small)?;
+            table.row(&work, "s", large, "pull, edit, commit and push by hand", by_hand)
+        })
+        .await?;
     table.print();
     Ok(())
 }

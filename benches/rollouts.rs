@@ -221,13 +221,13 @@ async fn set_up(world: &World) -> Result<Forge<'_>> {
 
 async fn measure(world: &World) -> Result<()> {
     let _forge = Box::pin(set_up(world)).await?;
-    let (rounds, mut done) = (report::rounds(5), [0_u32; SIDES.len()]);
-    let step = Duration::from_secs(1) / u32::try_from(rounds)?;
+    let (rounds, mut done) = (u32::try_from(report::rounds(5))?, [0_u32; SIDES.len()]);
+    let step = Duration::from_secs(1) / rounds;
     let one = async |side: usize| {
         let mark = format!("side-{side}-round-{}-end", done[side]);
         settle(world).await?;
         // The kubelet looks at containers once a second. Each side begins at moments all over that second.
-        sleep(step * done[side]).await;
+        sleep(step * (done[side] % rounds)).await;
         done[side] += 1;
         match SIDES[side] {
             Side::Bare => bare(world, &mark, None).await,
@@ -236,17 +236,18 @@ async fn measure(world: &World) -> Result<()> {
             Side::Commit(app, script) => commit(world, app, &mark, script).await,
         }
     };
-    let [bare, deploy, after_job, migrating, config, pushed, connected] =
-        Box::pin(report::in_turn(rounds, one)).await?;
-
     let (mut table, rollout) = (Table::new("rollouts"), "a bare rollout");
-    table.row("a warm `app deploy`", "s", &deploy, rollout, &bare)?;
-    let with_command = "a warm `app deploy` with a release command";
-    table.row(with_command, "s", &migrating, rollout, &bare)?;
-    table.row(with_command, "s", &migrating, "a bare Job, then a bare rollout", &after_job)?;
-    table.row("`app config set`", "s", &config, rollout, &bare)?;
-    table.row("`git push` to the console", "s", &pushed, "`app deploy`", &deploy)?;
-    table.row("`git push` to a connected repository of Gitea", "s", &connected, "`app deploy`", &deploy)?;
+    table
+        .compare(5, one, |table, [bare, deploy, after_job, migrating, config, pushed, connected]| {
+            table.row("a warm `app deploy`", "s", deploy, rollout, bare)?;
+            let with_command = "a warm `app deploy` with a release command";
+            table.row(with_command, "s", migrating, rollout, bare)?;
+            table.row(with_command, "s", migrating, "a bare Job, then a bare rollout", after_job)?;
+            table.row("`app config set`", "s", config, rollout, bare)?;
+            table.row("`git push` to the console", "s", pushed, "`app deploy`", deploy)?;
+            table.row("`git push` to a connected repository of Gitea", "s", connected, "`app deploy`", deploy)
+        })
+        .await?;
     table.print();
     Ok(())
 }

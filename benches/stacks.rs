@@ -22,7 +22,7 @@ use anyhow::{Result, ensure};
 use bko_testkit::Node;
 use serde_json::{Map, Value, json};
 
-use report::{Table, in_turn};
+use report::Table;
 use world::{CLIENTS, World, items, name, write};
 
 const SERVICES: [&str; 5] = ["web", "api", "search", "queue", "mailer"];
@@ -94,7 +94,7 @@ async fn measure(world: &World) -> Result<()> {
     destroy(world, "model").await?;
 
     let mut turns = 0;
-    let [ours, theirs] = in_turn(report::rounds(5), async |side| {
+    let side = async |side: usize| {
         turns += 1;
         let name = format!("turn{turns}");
         if side == 1 {
@@ -102,10 +102,10 @@ async fn measure(world: &World) -> Result<()> {
         }
         let took = deploy(world, &name).await?;
         destroy(world, &name).await.map(|()| took)
-    })
-    .await?;
+    };
     let mut table = Table::new("stacks");
-    table.row("the first deploy of five services", "s", &ours, "`kubectl apply` of the same objects", &theirs)?;
+    let (work, floor) = ("the first deploy of five services", "`kubectl apply` of the same objects");
+    table.compare(5, side, |table, [ours, theirs]| table.row(work, "s", ours, floor, theirs)).await?;
     table.print();
     Ok(())
 }

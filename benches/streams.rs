@@ -25,7 +25,7 @@ use bko_testkit::{Node, eventually, in_time, load_balancer};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use report::{Table, each, in_turn, median, rounds};
+use report::{Table, each, median};
 use world::{HOME, World, name, write};
 
 const APP: &str = "shop";
@@ -122,14 +122,19 @@ async fn measure(world: &World) -> Result<()> {
     let megabytes = MEGABYTES.div_ceil(report::divisor().try_into()?);
     world.install_small("").await?;
     let ways = world.stage("an app", ways(world)).await?;
-    let [kubectl, console, direct] = in_turn(rounds(3), async |way| round(world, &ways[way], megabytes).await).await?;
+    let side = async |way: usize| round(world, &ways[way], megabytes).await;
     let mut table = Table::new("streams");
-    for (way, ours) in [("signed in", console), ("with a kubeconfig", direct)] {
-        for (at, (work, unit)) in ROWS.into_iter().enumerate() {
-            let [ours, theirs] = [&ours, &kubectl].map(|side| each(side, |figures| figures[at]));
-            table.row(&format!("{work}, {way}"), unit, &ours, "`kubectl exec`", &theirs)?;
-        }
-    }
+    table
+        .compare(3, side, |table, [kubectl, console, direct]| {
+            for (way, ours) in [("signed in", console), ("with a kubeconfig", direct)] {
+                for (at, (work, unit)) in ROWS.into_iter().enumerate() {
+                    let [ours, theirs] = [ours, kubectl].map(|side| each(side, |figures| figures[at]));
+                    table.row(&format!("{work}, {way}"), unit, &ours, "`kubectl exec`", &theirs)?;
+                }
+            }
+            Ok(())
+        })
+        .await?;
     table.print();
     Ok(())
 }

@@ -26,7 +26,7 @@ use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, Tier};
 use job::{Job, TRUSTED, shell};
 use peaks::Peaks;
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 const FILES: u64 = 10_000;
 /// The mean size of a file.
@@ -63,21 +63,24 @@ fn main() -> ExitCode {
 
 async fn compare(location: &Location) -> Result<()> {
     let (files, mut turns) = (FILES / report::divisor(), 0);
-    let [ours, theirs] = in_turn(report::rounds(3), async |side| {
+    let side = async |side: usize| {
         turns += 1;
         twice(location, &format!("turn{turns}"), files, side == 0).await
-    })
-    .await?;
-    let (mut table, both) = (Table::new("volumes"), "that, and `restic restore --verify`");
-    let mut row = |work: &str, unit, peer, figure: fn(&[Run; 2]) -> f64| {
-        table.row(work, unit, &each(&ours, figure), peer, &each(&theirs, figure))
     };
+    let (mut table, both) = (Table::new("volumes"), "that, and `restic restore --verify`");
     let first = format!("a volume of {} MB is sent", files * u64::try_from(BYTES)? / 1_000_000);
-    row(&first, "s", "`restic backup`", |runs| runs[0].sent)?;
-    row("the same with the proof", "s", both, |runs| runs[0].proved)?;
-    row("it is sent again", "s", "`restic backup`", |runs| runs[1].sent)?;
-    row("the same with the proof", "s", both, |runs| runs[1].proved)?;
-    row("memory in the project", "MiB", "`restic backup`", |runs| runs[0].mebibytes)?;
+    table
+        .compare(3, side, |table, [ours, theirs]| {
+            let mut row = |work: &str, unit, peer, figure: fn(&[Run; 2]) -> f64| {
+                table.row(work, unit, &each(ours, figure), peer, &each(theirs, figure))
+            };
+            row(&first, "s", "`restic backup`", |runs| runs[0].sent)?;
+            row("the same with the proof", "s", both, |runs| runs[0].proved)?;
+            row("it is sent again", "s", "`restic backup`", |runs| runs[1].sent)?;
+            row("the same with the proof", "s", both, |runs| runs[1].proved)?;
+            row("memory in the project", "MiB", "`restic backup`", |runs| runs[0].mebibytes)
+        })
+        .await?;
     table.print();
     Ok(())
 }

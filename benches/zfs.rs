@@ -16,7 +16,7 @@ use bko_testkit::host::{Farm, Who, cached, printed};
 use bko_testkit::tools::Tools;
 use bko_testkit::zfs::{pool, property, zfs};
 
-use report::{Table, divisor, each, in_turn, rounds};
+use report::{Table, divisor, each};
 
 const REPO: &str = "github.com/acme/shop";
 
@@ -81,12 +81,15 @@ async fn measure(tools: &Tools) -> anyhow::Result<()> {
         number += 1;
         fork(tools, top.join(format!("farm{number}")), ["zfs", "dir"][side], files).await
     };
-    let [clone, copy] = in_turn(rounds(3), side).await?;
     let (seconds, room) = (|it: &(f64, f64)| it.0, |it: &(f64, f64)| it.1);
     let mut table = Table::new("zfs");
     let work = format!("a fork of a cache of {files} MB, until it serves");
-    table.row(&work, "s", &each(&clone, seconds), "a copy", &each(&copy, seconds))?;
-    table.row("what it takes from the pool", "MB", &each(&clone, room), "a copy", &each(&copy, room))?;
+    table
+        .compare(3, side, |table, [clone, copy]| {
+            table.row(&work, "s", &each(clone, seconds), "a copy", &each(copy, seconds))?;
+            table.row("what it takes from the pool", "MB", &each(clone, room), "a copy", &each(copy, room))
+        })
+        .await?;
     table.print();
     Ok(())
 }

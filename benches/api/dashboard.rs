@@ -24,7 +24,7 @@ use serde_json::json;
 
 use crate::console::{Console, Setup};
 use crate::fixture::Platform;
-use crate::report::{Table, divisor, in_turn, rounds};
+use crate::report::{Table, divisor};
 use crate::{as_admin, millis};
 
 /// Every fourth project is found by the search, so each query gives a full page in both farms.
@@ -131,9 +131,9 @@ pub(crate) async fn measure(cluster: &Cluster, table: &mut Table) -> Result<()> 
     let as_a_browser = [as_admin(), vec!["--header".into(), "Accept-Encoding: gzip".into()]].concat();
     for (what, query) in QUERIES {
         let urls = [farms[0].page(query).await?, farms[1].page(query).await?];
-        let [ours, theirs] = in_turn(rounds(5), async |farm| millis(&as_a_browser, &urls[farm]).await).await?;
-        let work = format!("the dashboard of {large} projects: {what}");
-        table.row(&work, "ms", &ours, &format!("{SMALL} projects"), &theirs)?;
+        let side = async |farm: usize| millis(&as_a_browser, &urls[farm]).await;
+        let (work, peer) = (format!("the dashboard of {large} projects: {what}"), format!("{SMALL} projects"));
+        table.compare(5, side, |table, [ours, theirs]| table.row(&work, "ms", ours, &peer, theirs)).await?;
     }
     Ok(())
 }

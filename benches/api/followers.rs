@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::console::{Console, Setup};
 use crate::process::Process;
-use crate::report::{Table, divisor, rounds};
+use crate::report::{Table, divisor, each};
 
 const SERVER: Process = Process("--roles=console");
 const FOLLOWERS: usize = 500;
@@ -72,13 +72,19 @@ async fn peak(console: &Console, followers: usize) -> Result<f64> {
 
 /// Each round has a new console.
 pub(crate) async fn measure(setup: &mut Setup, table: &mut Table) -> Result<()> {
-    let (followers, mut with, mut without) = (FOLLOWERS / divisor() as usize, Vec::new(), Vec::new());
+    let followers = FOLLOWERS / divisor() as usize;
     setup.settings["limits"] = json!({"streams": followers, "streamsPerCaller": followers});
-    for _ in 0..rounds(3) {
+    let round = async |_: usize| {
         let console = setup.start().await?;
-        without.push(SERVER.mebibytes("VmHWM")?);
-        with.push(console.explained(peak(&console, followers).await)?);
-    }
+        let without = SERVER.mebibytes("VmHWM")?;
+        anyhow::Ok([console.explained(peak(&console, followers).await)?, without])
+    };
     let work = format!("memory with {followers} followers of logs, of which a tenth never read");
-    table.row(&work, "MiB", &with, "no follower", &without)
+    table
+        .compare(3, round, |table, [rounds]| {
+            let [with, without] = [0, 1].map(|at: usize| each(rounds, |peaks| peaks[at]));
+            table.row(&work, "MiB", &with, "no follower", &without)
+        })
+        .await?;
+    Ok(())
 }

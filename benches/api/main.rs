@@ -44,7 +44,7 @@ use console::{Console, Setup};
 use fixture::{Platform, path};
 use installation::ADMIN_TOKEN;
 use project::Project;
-use report::{Table, divisor, in_turn, median, rounds};
+use report::{Table, divisor, median};
 
 const APPS: usize = 1000;
 /// Of one side in a round.
@@ -88,8 +88,9 @@ async fn list(console: &Console, apps: usize, table: &mut Table) -> Result<()> {
         (as_admin(), format!("{}/api/projects", console.url)),
         (certificate, format!("https://{ADDRESS}:6443/apis/{API_VERSION}/apps")),
     ];
-    let [ours, theirs] = in_turn(rounds(3), async |side| millis(&sides[side].0, &sides[side].1).await).await?;
-    table.row(&format!("a list of {apps} apps"), "ms", &ours, "the API server's list", &theirs)
+    let side = async |side: usize| millis(&sides[side].0, &sides[side].1).await;
+    let (work, peer) = (format!("a list of {apps} apps"), "the API server's list");
+    table.compare(3, side, |table, [ours, theirs]| table.row(&work, "ms", ours, peer, theirs)).await.map(drop)
 }
 
 async fn measure(cluster: &Cluster) -> Result<()> {

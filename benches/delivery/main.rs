@@ -39,29 +39,32 @@ const WRITERS: usize = 16;
 
 async fn measure(cluster: &Cluster) -> Result<()> {
     let (fleet, packages) = (Fleet::start(cluster).await?, usize::try_from(PACKAGES.div_ceil(report::divisor()))?);
-    let (objects, rounds, mut table) = (packages * CELLS, report::rounds(3), Table::new("delivery"));
-    let [empty] = in_turn(rounds, async |_| restart(&fleet, 0).await).await?;
+    let (objects, mut table) = (packages * CELLS, Table::new("delivery"));
+    let [empty] = in_turn(report::rounds(3), async |_| restart(&fleet, 0).await).await?;
     fleet.fill(packages).await?;
 
-    let [restarts, lists] = in_turn(rounds, async |side| match side {
+    let side = async |side: usize| match side {
         0 => restart(&fleet, objects).await,
         _ => Ok(Restart { seconds: list(cluster).await?, mebibytes: 0.0 }),
-    })
-    .await?;
-    let [ours, theirs] = [&restarts, &lists].map(|side| each(side, |it| it.seconds));
-    table.row(&format!("restart with {objects} deployments"), "s", &ours, "kubectl lists their objects", &theirs)?;
-    let [ours, theirs] = [&restarts, &empty].map(|side| each(side, |it| it.mebibytes));
-    table.row("memory after it", "MiB", &ours, "without a deployment", &theirs)?;
+    };
+    table
+        .compare(3, side, |table, [restarts, lists]| {
+            let [ours, theirs] = [restarts, lists].map(|side| each(side, |it| it.seconds));
+            let work = format!("restart with {objects} deployments");
+            table.row(&work, "s", &ours, "kubectl lists their objects", &theirs)?;
+            let [ours, theirs] = [restarts, &empty].map(|side| each(side, |it| it.mebibytes));
+            table.row("memory after it", "MiB", &ours, "without a deployment", &theirs)
+        })
+        .await?;
 
     let mut patch = 0;
     for count in [1, packages] {
-        let [ours, theirs] = in_turn(rounds, async |side| {
+        let side = async |side: usize| {
             patch += 1;
             if side == 0 { promote(&fleet, count, patch).await } else { bare(&fleet, count, patch).await }
-        })
-        .await?;
+        };
         let work = format!("from a new version to the pod of its Job, {count} at once");
-        table.row(&work, "s", &ours, "bare Jobs", &theirs)?;
+        table.compare(3, side, |table, [ours, theirs]| table.row(&work, "s", ours, "bare Jobs", theirs)).await?;
     }
     table.print();
     Ok(())

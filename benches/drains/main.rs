@@ -32,7 +32,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use receiver::Receiver;
-use report::{Table, each, in_turn, rounds};
+use report::{Table, each};
 
 const PROJECT: &str = "shop";
 const NAMESPACE: &str = "app-shop";
@@ -166,24 +166,25 @@ async fn install(node: &Node) -> Result<()> {
 }
 
 async fn measure(node: &Node) -> Result<()> {
-    let (project, mut hanging) = (Project::create(node).await?, Vec::new());
-    let [ours, theirs] = in_turn(rounds(3), async |side| match side {
-        0 => {
-            hanging.push(project.hang().await?);
-            project.forward().await
-        }
-        _ => project.kubectl().await,
-    })
-    .await?;
-    let mut table = Table::new("drains");
-    let mut row = |work, unit, figure: fn(&Cost) -> f64| {
-        table.row(work, unit, &each(&ours, figure), "`kubectl logs -f`", &each(&theirs, figure))
+    let (project, mut table) = (Project::create(node).await?, Table::new("drains"));
+    // The peak while the receiver hangs, which only our side has, and the cost of all lines.
+    let side = async |side: usize| match side {
+        0 => anyhow::Ok((project.hang().await?, project.forward().await?)),
+        _ => Ok((0.0, project.kubectl().await?)),
     };
-    row("lines a second, from 10 pods", "", |cost| cost.lines_a_second)?;
-    row("processor time for a line", "µs", |cost| cost.micros_a_line)?;
-    row("peak of memory", "MiB", |cost| cost.peak)?;
-    let taking = each(&ours, |cost| cost.peak);
-    table.row("the same while the receiver hangs", "MiB", &hanging, "while it takes lines", &taking)?;
+    table
+        .compare(3, side, |table, [ours, theirs]| {
+            let mut row = |work, unit, figure: fn(&Cost) -> f64| {
+                let [ours, theirs] = [ours, theirs].map(|side| each(side, |turn| figure(&turn.1)));
+                table.row(work, unit, &ours, "`kubectl logs -f`", &theirs)
+            };
+            row("lines a second, from 10 pods", "", |cost| cost.lines_a_second)?;
+            row("processor time for a line", "µs", |cost| cost.micros_a_line)?;
+            row("peak of memory", "MiB", |cost| cost.peak)?;
+            let (hanging, taking) = (each(ours, |turn| turn.0), each(ours, |turn| turn.1.peak));
+            table.row("the same while the receiver hangs", "MiB", &hanging, "while it takes lines", &taking)
+        })
+        .await?;
     table.print();
     Ok(())
 }

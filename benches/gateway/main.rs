@@ -28,7 +28,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::proxy::Proxy;
-use crate::report::{Table, each, in_turn, median};
+use crate::report::{Table, each, median};
 use crate::wire::{DOWN, SINK_PORT, UP};
 
 /// How long each load lasts.
@@ -75,19 +75,21 @@ fn measure() -> Result<()> {
     let (connections, up) = (driver::for_time(SINK_PORT, WIDTH, SPAN)?, bulk::measure(SINK_PORT, UP, SPAN)?);
     eprintln!("without a proxy: {connections:.0} connections a second, {up:.1} Gbit/s");
     let side = async |side: usize| round(&proxies[side]).context(proxies[side].name);
-    let [ours, peers @ ..]: [_; 5] = blocking(in_turn(report::rounds(5), side))?;
-    let mut table = Table::new("gateway");
-    let mut row = |work, unit, more_is_better: bool, figure: fn(&Figures) -> f64| {
-        let rank = |figures: &[f64]| if more_is_better { -median(figures) } else { median(figures) };
-        let peers = proxies[1..].iter().zip(&peers).map(|(proxy, rounds)| (proxy.name, each(rounds, figure)));
-        let (peer, theirs) = peers.min_by(|a, b| rank(&a.1).total_cmp(&rank(&b.1))).context("no peer")?;
-        table.row(work, unit, &each(&ours, figure), peer, &theirs)
+    let rows = |table: &mut Table, [ours, peers @ ..]: &[Vec<Figures>; 5]| -> Result<()> {
+        let mut row = |work, unit, more_is_better: bool, figure: fn(&Figures) -> f64| {
+            let rank = |figures: &[f64]| if more_is_better { -median(figures) } else { median(figures) };
+            let peers = proxies[1..].iter().zip(peers).map(|(proxy, rounds)| (proxy.name, each(rounds, figure)));
+            let (peer, theirs) = peers.min_by(|a, b| rank(&a.1).total_cmp(&rank(&b.1))).context("no peer")?;
+            table.row(work, unit, &each(ours, figure), peer, &theirs)
+        };
+        row("one stream to a daemon", "Gbit/s", true, |it| it.up)?;
+        row("one stream from a daemon", "Gbit/s", true, |it| it.down)?;
+        row("new connections a second, 32 at once", "", true, |it| it.connections)?;
+        row("memory without a stream", "MiB", false, |it| it.memory)?;
+        row("memory with 10,000 idle streams", "MiB", false, |it| it.memory_with_streams)
     };
-    row("one stream to a daemon", "Gbit/s", true, |it| it.up)?;
-    row("one stream from a daemon", "Gbit/s", true, |it| it.down)?;
-    row("new connections a second, 32 at once", "", true, |it| it.connections)?;
-    row("memory without a stream", "MiB", false, |it| it.memory)?;
-    row("memory with 10,000 idle streams", "MiB", false, |it| it.memory_with_streams)?;
+    let mut table = Table::new("gateway");
+    blocking(table.compare(5, side, rows))?;
     table.print();
     Ok(())
 }

@@ -21,7 +21,7 @@ use kube::api::{DeleteParams, ListParams};
 
 use bundle::Synthetic;
 use measure::Measured;
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 const OBJECTS: u64 = 200;
 /// In this order, and whether one object has another value.
@@ -29,7 +29,7 @@ const STEPS: [(&str, bool); 3] = [("a first install", false), ("no change", fals
 
 async fn run(cluster: &Cluster) -> Result<()> {
     let (objects, mut turns) = (usize::try_from(OBJECTS / report::divisor())?, 0);
-    let [ours, theirs] = in_turn(report::rounds(3), async |side| {
+    let side = async |side: usize| {
         turns += 1;
         let (synthetic, mut steps) = (Synthetic::new(&format!("turn-{turns}"), objects)?, Vec::new());
         for (_, changed) in STEPS {
@@ -40,15 +40,19 @@ async fn run(cluster: &Cluster) -> Result<()> {
             steps.push(Measured::of(cluster, command, agent).await?);
         }
         remove(cluster, synthetic.namespace()).await.map(|()| steps)
-    })
-    .await?;
+    };
     let mut table = Table::new("installer");
-    for (step, (work, _)) in STEPS.iter().enumerate() {
-        let [our_time, their_time] = [&ours, &theirs].map(|side| each(side, |turn| turn[step].seconds));
-        table.row(&format!("{objects} objects, {work}"), "s", &our_time, "kubectl", &their_time)?;
-        let [our_count, their_count] = [&ours, &theirs].map(|side| each(side, |turn| turn[step].requests as f64));
-        table.row("its requests", "", &our_count, "kubectl", &their_count)?;
-    }
+    table
+        .compare(3, side, |table, [ours, theirs]| {
+            for (step, (work, _)) in STEPS.iter().enumerate() {
+                let [our_time, their_time] = [ours, theirs].map(|side| each(side, |turn| turn[step].seconds));
+                table.row(&format!("{objects} objects, {work}"), "s", &our_time, "kubectl", &their_time)?;
+                let [our_count, their_count] = [ours, theirs].map(|side| each(side, |turn| turn[step].requests as f64));
+                table.row("its requests", "", &our_count, "kubectl", &their_count)?;
+            }
+            Ok(())
+        })
+        .await?;
     table.print();
     Ok(())
 }

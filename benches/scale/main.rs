@@ -39,7 +39,7 @@ use kube::runtime::wait::await_condition;
 use kube::{Api, Resource};
 
 use process::Process;
-use report::{Table, each, in_turn};
+use report::{Table, each};
 
 /// The first argument of a run for one part.
 const OURS: &str = "--ours";
@@ -113,20 +113,23 @@ fn run(part: &str) -> Result<String> {
 
 async fn compare() -> Result<()> {
     let side = async |side: usize| Ok(serde_json::from_str::<Figures>(&run([OURS, BARE][side])?)?);
-    let [ours, bare] = in_turn(report::rounds(3), side).await?;
     let of = |rounds: &[Figures], name: &str| each(rounds, |figures| figures[name]);
     let (mut table, count) = (Table::new("farm"), projects());
-    let writes = "the same writes, made directly";
-    for (name, work, unit, peer) in [
-        ("cold", format!("{count} new projects at once, until all serve"), "s", "the same objects, made directly"),
-        ("many", format!("builds a second on {count} warm projects"), "", writes),
-        ("slow", "the 99th percentile of their routes".to_owned(), "ms", writes),
-        ("one", "builds a second on one project".to_owned(), "", "two writes for each build, in a row"),
-    ] {
-        table.row(&work, unit, &of(&ours, name), peer, &of(&bare, name))?;
-    }
-    let work = format!("the server's memory with {count} running daemons");
-    table.row(&work, "MiB", &of(&ours, "memory"), "with no project", &of(&ours, "empty"))?;
+    let (objects, writes) = ("the same objects, made directly", "the same writes, made directly");
+    table
+        .compare(3, side, |table, [ours, bare]| {
+            for (name, work, unit, peer) in [
+                ("cold", format!("{count} new projects at once, until all serve"), "s", objects),
+                ("many", format!("builds a second on {count} warm projects"), "", writes),
+                ("slow", "the 99th percentile of their routes".to_owned(), "ms", writes),
+                ("one", "builds a second on one project".to_owned(), "", "two writes for each build, in a row"),
+            ] {
+                table.row(&work, unit, &of(ours, name), peer, &of(bare, name))?;
+            }
+            let work = format!("the server's memory with {count} running daemons");
+            table.row(&work, "MiB", &of(ours, "memory"), "with no project", &of(ours, "empty"))
+        })
+        .await?;
     table.print();
     print!("{}", run(IDLE)?);
     Ok(())

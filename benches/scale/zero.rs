@@ -23,7 +23,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
-use crate::report::{Table, divisor, each, in_turn, rounds};
+use crate::report::{Table, divisor, each};
 use crate::{Bench, LIMIT, SERVER, key, repo};
 
 /// etcd takes 128 operations in one transaction.
@@ -41,14 +41,18 @@ pub(crate) async fn measure(bench: &Bench) -> anyhow::Result<()> {
         1 => restart(bench, "default", 0).await,
         _ => Ok(Restart { seconds: bare_lists(bench).await?.as_secs_f64(), memory: 0.0 }),
     };
-    let [full, empty, lists] = in_turn(rounds(3), side).await?;
-    let writes = bench.cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
-    ensure!(writes.is_empty(), "a restart has written: {:?}", writes.first());
     let (seconds, memory) = (|it: &Restart| it.seconds, |it: &Restart| it.memory);
     let mut table = Table::new("farm-idle");
     let work = format!("a restart with {count} idle projects, until each is reconciled");
-    table.row(&work, "s", &each(&full, seconds), "`kubectl get --raw` of their objects", &each(&lists, seconds))?;
-    table.row("the server's memory then", "MiB", &each(&full, memory), "with no project", &each(&empty, memory))?;
+    table
+        .compare(3, side, |table, [full, empty, lists]| {
+            let floor = "`kubectl get --raw` of their objects";
+            table.row(&work, "s", &each(full, seconds), floor, &each(lists, seconds))?;
+            table.row("the server's memory then", "MiB", &each(full, memory), "with no project", &each(empty, memory))
+        })
+        .await?;
+    let writes = bench.cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+    ensure!(writes.is_empty(), "a restart has written: {:?}", writes.first());
     table.print();
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! What is watched in the whole cluster. IO: lists and watches.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use bko_apps_core::api::{Access, App, Build, MANAGER, ProcessStatus, Release, Review, Site, Volume, label};
 use bko_apps_core::config::{Config, RoutingMode};
@@ -116,35 +116,38 @@ impl From<Build> for Ticket {
     }
 }
 
-/// An object that the controller has made. A cache drops its `apiVersion` and kind, which its first use puts back.
+/// An object that the controller has made. It is kept as text, since its tree takes many times the memory.
 #[derive(Deserialize)]
 #[serde(from = "Value")]
 pub(crate) struct Owned {
     pub(crate) namespace: Option<String>,
-    object: Mutex<Arc<Value>>,
+    text: Box<str>,
+    /// Lives while a pass or a reading holds it.
+    tree: Mutex<Weak<Value>>,
 }
 
 impl From<Value> for Owned {
     fn from(object: Value) -> Self {
         let namespace = Live(&object).namespace().map(str::to_owned);
-        Self { namespace, object: Mutex::new(Arc::new(object)) }
+        // A copy has the exact size, and leaves no hole in the heap as shrinking would.
+        let text = object.to_string();
+        Self { namespace, text: text.as_str().into(), tree: Mutex::default() }
     }
 }
 
 impl Owned {
-    /// It may lack its `apiVersion` and kind.
-    pub(crate) fn value(&self) -> Arc<Value> {
-        lock(&self.object).clone()
-    }
-
-    fn with_kind(&self, api_version: &str, kind: &str) -> Arc<Value> {
-        let mut held = lock(&self.object);
-        let shared: &mut Arc<Value> = &mut held;
-        if shared["apiVersion"] != api_version || shared["kind"] != kind {
-            let object = Arc::make_mut(shared);
-            (object["apiVersion"], object["kind"]) = (api_version.into(), kind.into());
+    /// A cache drops the `apiVersion` and the kind, which this puts back.
+    pub(crate) fn value(&self, api_version: &str, kind: &str) -> Arc<Value> {
+        let mut tree = lock(&self.tree);
+        if let Some(object) = tree.upgrade() {
+            return object;
         }
-        Arc::clone(shared)
+        // The text was written from a value, so it parses.
+        let mut object: Value = serde_json::from_str(&self.text).unwrap_or_default();
+        (object["apiVersion"], object["kind"]) = (api_version.into(), kind.into());
+        let object = Arc::new(object);
+        *tree = Arc::downgrade(&object);
+        object
     }
 }
 
@@ -251,7 +254,7 @@ impl Caches {
     fn typed(&self, find: impl Fn(&Cache<Owned>) -> Vec<Arc<Owned>>) -> Vec<Arc<Value>> {
         let mut objects = Vec::new();
         for (api_version, kind, cache) in &self.owned {
-            objects.extend(find(cache).iter().map(|owned| owned.with_kind(api_version, kind)));
+            objects.extend(find(cache).iter().map(|owned| owned.value(api_version, kind)));
         }
         objects
     }
@@ -259,8 +262,8 @@ impl Caches {
     /// Whether the cache of an object's kind still has the state that a write has replaced. `None` without a cache.
     pub(crate) fn lags(&self, sent: &Value) -> Option<bool> {
         let sent = Live(sent);
-        let (.., cache) = self.owned.iter().find(|(_, kind, _)| sent.is(kind))?;
-        let cached = cache.get(sent.namespace()?, sent.name()?).map(|it| it.value());
+        let (api_version, kind, cache) = self.owned.iter().find(|(_, kind, _)| sent.is(kind))?;
+        let cached = cache.get(sent.namespace()?, sent.name()?).map(|it| it.value(api_version, kind));
         Some(is_replaced(Live(cached.as_deref().unwrap_or(&Value::Null)), sent))
     }
 }
@@ -272,12 +275,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_plans_share_one_copy_of_a_cached_object() {
+    fn plans_share_one_tree_of_a_cached_object_and_the_last_frees_it() {
         let metadata = json!({"name": "shop-web", "namespace": "app-shop"});
         let owned: Owned = bko_base::json::from_value(&json!({"metadata": metadata})).unwrap();
-        let (first, second) = (owned.with_kind("v1", "Service"), owned.with_kind("v1", "Service"));
-        assert_eq!(*first, json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata}));
-        assert!(Arc::ptr_eq(&first, &second) && Arc::ptr_eq(&first, &owned.value()));
+        let (first, second) = (owned.value("v1", "Service"), owned.value("v1", "Service"));
+        let whole = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata});
+        assert_eq!(*first, whole);
+        assert!(Arc::ptr_eq(&first, &second));
+        drop((first, second));
+        assert_eq!(lock(&owned.tree).strong_count(), 0);
+        assert_eq!(*owned.value("v1", "Service"), whole);
         assert_eq!(owned.namespace.as_deref(), Some("app-shop"));
     }
 

@@ -16,7 +16,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use serde_json::Value;
 
 use super::Context;
-use crate::caches::{Outline, Owned, app_of, is_project};
+use crate::caches::{Outline, app_of, is_project};
 use crate::edge::{addresses, record};
 
 fn key_of(app: &str) -> Key {
@@ -38,11 +38,13 @@ impl Context {
         self.caches.apps.all().iter().for_each(|app| self.hosts_changed(None, Some(app)));
         self.caches.apps.subscribe(self, Self::hosts_changed);
         self.caches.apps.subscribe(self, Self::access_changed);
-        for (_, kind, cache) in &self.caches.owned {
-            let kind = *kind;
-            cache.all().iter().for_each(|owned| self.route_changed(kind, None, Some(owned.value().as_ref())));
+        for (api_version, kind, cache) in &self.caches.owned {
+            let (api_version, kind) = (*api_version, *kind);
+            for owned in cache.all() {
+                self.route_changed(kind, None, Some(owned.value(api_version, kind).as_ref()));
+            }
             cache.subscribe(self, move |context, old, new| {
-                let (old, new) = (old.map(Owned::value), new.map(Owned::value));
+                let [old, new] = [old, new].map(|owned| owned.map(|owned| owned.value(api_version, kind)));
                 context.route_changed(kind, old.as_deref(), new.as_deref());
                 if kind == "EndpointSlice" {
                     context.endpoints_changed(old.as_deref(), new.as_deref());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bko_apps_addons_core::job_failure::{Failure, Reason};
 use bko_apps_addons_core::{dump, restic};
+use bko_apps_core::api::label;
 use bko_simulation::{Kind, items, reach, require, text, violate};
 use serde_json::{Value, json};
 
@@ -141,8 +142,14 @@ impl Step<'_> {
     }
 
     fn restore_database(&mut self) -> StepResult {
-        let backup = self.state.data.pods[self.pod].backup.take().unwrap();
         let url = self.file(&self.job, dump::job::URL);
+        let is_up = |server: usize| self.state.data.pods[server].step()["name"] == "server";
+        let is_rehearsal = self.job.value["metadata"]["labels"][label::REHEARSAL].is_string();
+        // A rehearsal's restore starts beside its scratch server, and tries again until that is up.
+        if is_rehearsal && self.state.database_at(&url).is_none() && !self.connect(&url).is_ok_and(is_up) {
+            return RUNNING;
+        }
+        let backup = self.state.data.pods[self.pod].backup.take().unwrap();
         if let Some(database) = self.state.database_at(&url) {
             self.write_disk(database, &backup);
         } else {

@@ -49,6 +49,8 @@ pub(super) async fn failed_rehearsals(world: &World) {
     world.state().data.faults.push(("restore", NeverStarts));
     world.ask(0, &Restart);
     until(world, "a stuck restore", |state| state.data.faults.is_empty()).await;
+    // The scratch server is still starting, and must not be what times out.
+    world.wait(15).await;
     skip_minutes(world, 11);
     until_rehearsed(world, 3, RehearsalPhase::Failed).await;
     world.rest().await;

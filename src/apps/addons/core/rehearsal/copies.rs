@@ -4,6 +4,7 @@
 //! the newest dump predates the last migration, and a Job that restores each dump into its scratch server. IO: none.
 
 use bko_apps_core::api::{DatabaseReport, Postgres, RehearsalStep, Release, ReleasePhase, annotation};
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::validate::RELEASE;
 use bko_base::json;
 use jiff::Timestamp;
@@ -14,9 +15,10 @@ use super::log_tail;
 use super::planner::{Planner, StepResult, StepState, fail, is_database, no_copy};
 use super::servers::{self, Readiness, Server};
 use crate::dump::{self, PROVED};
-use crate::jobs::Progress;
+use crate::jobs::state::ObservedJob;
+use crate::jobs::{self, Progress};
 use crate::pass::Write;
-use crate::postgres::Load;
+use crate::postgres::{DatabaseToCopy, Load};
 
 /// Waits until each database has a verified dump that is recent enough. A pull request's preview that copies another
 /// app's database uses the dumps of that database.
@@ -110,13 +112,36 @@ pub(super) fn restore(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let mut progress = None;
     for (kind, name) in planner.addons() {
         let is_restored = planner.status.report.databases.iter().any(|copy| copy.name == name);
+        let needs_dump = is_database(kind) && !is_restored;
         match servers::find(planner, kind, name)? {
+            Readiness::Starting(waiting) if needs_dump => {
+                progress = restore_early(planner, kind, name)?.or(progress).or(Some(waiting));
+            }
             Readiness::Starting(waiting) => progress = progress.or(Some(waiting)),
-            Readiness::Ready(_) if !is_database(kind) || is_restored => {}
+            Readiness::Ready(_) if !needs_dump => {}
             Readiness::Ready(server) => progress = restore_dump(planner, &server)?.or(progress),
         }
     }
     Ok(progress.map_or(StepState::Done, StepState::Waiting))
+}
+
+/// Advances the restore into a server that is still starting. The Job downloads the dump meanwhile, and then tries to
+/// connect for two minutes. If the server is slow, the Job is deleted until it runs, which also frees the backup slot.
+fn restore_early<'a>(planner: &mut Planner<'a>, kind: AddonKind, name: &'a str) -> StepResult<Option<String>> {
+    if let Some(server) = servers::find_starting(planner, kind, name) {
+        return restore_dump(planner, &server);
+    }
+    if let Some(observed) = restore_job(planner, name) {
+        planner.plan.writes.push(jobs::pod::delete(observed.job));
+    }
+    Ok(None)
+}
+
+/// The Job that restores the dump of a database, unless it is being deleted.
+fn restore_job<'a>(planner: &Planner<'a>, name: &'a str) -> Option<ObservedJob<'a>> {
+    let (_, pass) = planner.database_to_copy(name).ok()?;
+    let found = DatabaseToCopy::job(&pass, &planner.observed.loads);
+    found.filter(|observed| observed.job.metadata.deletion_timestamp.is_none())
 }
 
 /// Advances the restore into one server. Returns its progress, or `None` once the finished copy is in the report.

@@ -9,11 +9,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use bko_apps_core::api::{Release, annotation};
 use bko_apps_core::bindings::AddonKind;
 use bko_workload::fields::MetadataExt as _;
+use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::job_state::{self, Run};
 use super::planner::{Planner, StepResult, fail, is_database};
 use crate::job_failure::Failure;
+use crate::jobs::state::{ObservedJob, State, Timeouts};
 use crate::postgres::OWNER;
 use crate::{bucket, rehearsal_agent};
 
@@ -23,8 +25,11 @@ pub(super) const S3_KEY_ID: &str = "rehearsal";
 pub(super) const S3_PORT: u16 = 9000;
 /// The address of an add-on without a scratch server. A connection fails at once, and never leaves the pod.
 const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+/// How long a server whose container has not started is expected to be up soon. Afterwards it is probably pulling its
+/// image, which may take longer than a restore tries to connect.
+const USUAL_START: SignedDuration = SignedDuration::from_secs(30);
 
-/// A scratch server that accepts connections.
+/// A scratch server that has an address.
 pub(super) struct Server<'a> {
     pub(super) kind: AddonKind,
     /// The name of the add-on that the server replaces.
@@ -93,14 +98,26 @@ fn value(planner: &Planner<'_>, (kind, name): (AddonKind, &str), ip: IpAddr, key
     }
 }
 
+fn address(pod: &Pod) -> Option<IpAddr> {
+    pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()
+}
+
+/// A scratch server that is not ready, if it has an address and should accept connections soon. It then also has a
+/// node, so no later pod can take its place.
+pub(super) fn find_starting<'a>(planner: &Planner<'a>, kind: AddonKind, name: &'a str) -> Option<Server<'a>> {
+    let observed = ObservedJob::new(planner.job(&job_part(kind, name))?, &planner.observed.pods, planner.now);
+    let is_running = matches!(observed.state(Timeouts::DEFAULT), State::Running(step) if step.is_last);
+    let pod = observed.pod.filter(|_| is_running || observed.age() <= USUAL_START)?;
+    Some(Server { kind, name, ip: address(pod)?, pod })
+}
+
 /// Looks up the scratch server of one add-on. Fails the rehearsal if the server has exited.
 pub(super) fn find<'a>(planner: &Planner<'a>, kind: AddonKind, name: &'a str) -> StepResult<Readiness<'a>> {
     let what = format!("the temporary server for {name}");
     match job_state::read(planner, &job_part(kind, name), &what)? {
         Run::Starting(progress) => Ok(Readiness::Starting(progress)),
         Run::Running { pod, ready_for, .. } => {
-            let ip = pod.status.as_ref().and_then(|status| status.pod_ip.as_ref()?.parse().ok());
-            let server = ip.filter(|_| ready_for.is_some()).map(|ip| Server { kind, name, ip, pod });
+            let server = address(pod).filter(|_| ready_for.is_some()).map(|ip| Server { kind, name, ip, pod });
             Ok(server.map_or_else(|| Readiness::Starting(format!("starting {what}")), Readiness::Ready))
         }
         Run::Exited { exit, .. } => {

@@ -16,6 +16,10 @@ fn names(world: &World, kind: &str) -> Vec<String> {
     world.made.iter().filter(|one| one["kind"] == kind).map(|one| read(&one["metadata"]["name"])).collect()
 }
 
+fn has_job(world: &World, prefix: &str) -> bool {
+    names(world, "Job").iter().any(|name| name.starts_with(prefix))
+}
+
 /// It has failed for this reason, with these words, and has left nothing.
 #[track_caller]
 fn has_failed(world: &World, reason: &str, words: &str) {
@@ -153,6 +157,30 @@ fn what_it_says_of_its_progress_never_goes_back() {
     assert_eq!(world.rehearsal.message(), "restoring the backup of db into a temporary server");
     world.restore();
     assert_eq!(world.rehearsal.message(), "starting the release command");
+}
+
+#[test]
+fn the_restore_starts_beside_its_server_unless_that_is_slow() {
+    const SERVER: &str = "r3-postgres-db";
+    let mut world = World::new();
+    world.settle();
+    let url = world.get("Secret", "rehearsal-")["stringData"]["url"].clone();
+    assert!(url.as_str().unwrap().ends_with("@10.0.0.1:5432/app"), "{url}");
+    world.wait(30);
+    assert!(has_job(&world, "rehearsal-"));
+    world.wait(1);
+    assert!(!has_job(&world, "rehearsal-"));
+    assert_eq!(world.rehearsal.message(), "starting the temporary server for db");
+    world.run(SERVER, false);
+    assert!(has_job(&world, "rehearsal-"));
+    world.restore();
+    assert_eq!(world.status().step, Some(RehearsalStep::Migrate));
+
+    let mut world = World::new();
+    world.settle();
+    world.get("Pod", SERVER)["status"] = json!({"phase": "Pending"});
+    world.settle();
+    assert!(!has_job(&world, "rehearsal-"), "the server has no address");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use super::jobs::Jobs;
 use super::task::{self, Task};
 use crate::dump::job::{CA, Order, URL};
 use crate::job_failure::Failure;
+use crate::jobs::state::ObservedJob;
 use crate::jobs::{Outcome, Progress};
 use crate::pass::{Pass, hash};
 use crate::postgres::extensions;
@@ -45,12 +46,15 @@ pub(crate) struct DatabaseToCopy<'a> {
     pub(crate) source: Option<&'a Source>,
 }
 
+fn job_name(pass: &Pass<'_>) -> String {
+    let uid = pass.metadata.uid.as_deref().unwrap_or_default();
+    format!("rehearsal-{}", hash(&format!("{uid} {}", pass.name)))
+}
+
 impl DatabaseToCopy<'_> {
     fn task<'a>(&self, pass: &Pass<'a>) -> Result<Task<'a>, Failure> {
-        let uid = pass.metadata.uid.as_deref().unwrap_or_default();
-        let name = format!("rehearsal-{}", hash(&format!("{uid} {}", pass.name)));
         let status = self.database.status.clone().unwrap_or_default();
-        Task::new(pass, (self.database, &status), (name, task::RESTORE), pass.name, Order::default())
+        Task::new(pass, (self.database, &status), (job_name(pass), task::RESTORE), pass.name, Order::default())
     }
 
     fn scrubbed<'a>(&self, pass: &Pass<'a>, task: Task<'a>) -> Result<Task<'a>, Failure> {
@@ -82,6 +86,11 @@ impl DatabaseToCopy<'_> {
         let more = |amounts: Amounts| Amounts { memory: amounts.memory + HEADROOM, ..amounts };
         let resources = Resources::of(more(wanted.requests), more(wanted.limits));
         Ok(TemporaryServerSpec { image, resources, disk_gibibytes, order })
+    }
+
+    /// The Job that [`Self::load`] has created for the database of `pass`.
+    pub(crate) fn job<'a>(pass: &Pass<'a>, jobs: &'a Jobs) -> Option<ObservedJob<'a>> {
+        jobs.find(pass, &job_name(pass))
     }
 
     /// Advances the restore into the server at `url`. The Job gets no credentials for the real database.

@@ -24,7 +24,7 @@ use super::objects::{decode, is, section};
 use super::progress::{self, Progress, State, Wait};
 use super::unknown;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two lines that say what the restore is waiting for.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 

@@ -179,9 +179,10 @@ fn awaited_addon(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let Some((kind, addon)) = first else { return Ok(None) };
     let (name, why) = (addon.metadata.name.as_deref().unwrap_or_default(), bindings::why_not_ready(addon));
     let message = format!("the restored app is waiting for {kind} {name}: {why}");
-    pass.again(2 * POLL_INTERVAL);
-    Ok(Some(match addon.status.phase.as_deref() {
-        Some("Failed") => State::new(AppPhase::Failed, "AddonFailed", message),
-        _ => State::new(AppPhase::Pending, "WaitingForAddon", message),
-    }))
+    let (state, seconds) = match addon.status.phase.as_deref() {
+        Some("Failed") => (State::new(AppPhase::Failed, "AddonFailed", message), 2 * POLL_INTERVAL),
+        _ => (State::new(AppPhase::Pending, "WaitingForAddon", message), POLL_INTERVAL),
+    };
+    pass.again(seconds);
+    Ok(Some(state))
 }

@@ -14,7 +14,7 @@ pub(super) use self::setups::{customised_folder_config, dump_report, restic_repo
 use self::store::Store;
 pub(super) use self::store::decode;
 pub(super) use crate::names::BACKUP_NAMESPACE as BACKUPS;
-use crate::pass::Write;
+use crate::pass::{Plan, Write};
 use crate::postgres::Source;
 
 /// The namespace of the app "shop".
@@ -78,9 +78,9 @@ impl Scenario {
         }
     }
 
-    /// Whether the plan of a database or a volume asks for a pass as soon as a slot is free.
-    pub(super) fn awaits_slot(&self) -> bool {
-        plans::awaits_slot(self)
+    /// The whole plan of the next pass over a database or a volume. Nothing is applied.
+    pub(super) fn plan(&self) -> Plan {
+        plans::next_plan(self)
     }
 
     /// Advances the clock, and settles.

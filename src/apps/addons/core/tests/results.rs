@@ -1,5 +1,7 @@
 //! How the plans read the results of Jobs: typed failures, and the Jobs that release d646bee has left running.
 
+use std::time::Duration;
+
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use serde_json::{Value, json};
 
@@ -70,6 +72,16 @@ fn a_restore_goes_by_the_reason_and_reads_the_words_only_of_an_older_job() {
             exit(&mut scenario, 1, &message);
             assert_eq!(scenario.condition(condition)["reason"], reason, "{message}");
         }
+    }
+}
+
+#[test]
+fn the_job_of_a_database_is_polled_every_second_during_its_first_minute() {
+    let mut scenario = Scenario::database(json!({"recovery": {"from": "db"}}), s3_config());
+    scenario.start_server();
+    for (waited, pause) in [(59, 1), (1, 2)] {
+        scenario.wait(waited);
+        assert_eq!(scenario.plan().again, Some(Duration::from_secs(pause)));
     }
 }
 

@@ -5,6 +5,11 @@ use serde_json::json;
 use super::fixtures::{BACKUPS, Scenario, s3_config};
 use crate::names::DUMP_OF;
 
+/// How many Jobs there are, and whether the plan awaits a slot.
+fn jobs_and_wait(scenario: &Scenario) -> (usize, bool) {
+    (scenario.store.names("Job", BACKUPS).len(), scenario.plan().awaits_slot)
+}
+
 #[test]
 fn only_a_queued_restore_asks_for_a_pass_when_a_slot_is_freed() {
     let point_in_time = json!({"recovery": {"from": "db", "targetTime": "2026-01-01T08:00:00Z"}});
@@ -29,11 +34,11 @@ fn only_a_queued_restore_asks_for_a_pass_when_a_slot_is_freed() {
             scenario.request_backup();
         }
         scenario.settle();
-        assert_eq!((scenario.store.names("Job", BACKUPS).len(), scenario.awaits_slot()), (4, is_restore), "{what}");
+        assert_eq!(jobs_and_wait(&scenario), (4, is_restore), "{what}");
 
         let freed = scenario.job(BACKUPS, "other-1")["metadata"]["uid"].clone();
         scenario.store.delete(&freed);
         scenario.settle();
-        assert_eq!((scenario.store.names("Job", BACKUPS).len(), scenario.awaits_slot()), (4, false), "{what}");
+        assert_eq!(jobs_and_wait(&scenario), (4, false), "{what}");
     }
 }

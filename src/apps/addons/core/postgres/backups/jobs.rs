@@ -11,6 +11,7 @@ use bko_apps_core::priority::Rank;
 use bko_base::json;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{metadata, string_map};
+use jiff::SignedDuration;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -31,6 +32,9 @@ use crate::project::text;
 pub const DATABASE: &str = "shpyrd.io/database";
 
 const JOB_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A younger Job is polled more often, since a pause would be a large part of its time.
+const YOUNG_JOB_AGE: SignedDuration = SignedDuration::from_mins(1);
+const YOUNG_JOB_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What was observed in the namespace of backups for one database.
 #[derive(Clone, Default)]
@@ -121,7 +125,7 @@ impl Jobs {
             Outcome::Succeeded(report) => return decode_report(report).map(Outcome::Succeeded),
             Outcome::Running(progress) => progress,
         };
-        pass.again(JOB_POLL_INTERVAL);
+        pass.again(if observed.age() < YOUNG_JOB_AGE { YOUNG_JOB_POLL_INTERVAL } else { JOB_POLL_INTERVAL });
         if !self.with_secret.contains(&task.name) {
             self.create_secret(pass, observed.job, task);
         }

@@ -1,10 +1,13 @@
 //! An app that a restore holds, and one in a restore drill.
 
+use std::time::Duration;
+
 use kube_core::ResourceExt as _;
 use serde_json::json;
 
 use super::{World, image};
 use crate::api::{Restored, annotation};
+use crate::bindings::{Addon, AddonKind};
 
 fn held() -> World {
     let mut world = World::running(json!({}));
@@ -30,6 +33,16 @@ fn an_app_with_unknown_data_waits_for_a_person() {
     assert!(world.status().hint.as_ref().unwrap().contains("cluster recover start shop"));
     start(&mut world);
     assert_eq!(world.replicas(), 1);
+}
+
+#[test]
+fn an_app_looks_at_its_restoring_database_every_second() {
+    let mut world = held();
+    let database = json!({"metadata": {"name": "db"}, "status": {"phase": "Restoring"}});
+    world.addons.insert(AddonKind::Postgres, vec![Addon::try_from(database).unwrap()]);
+    start(&mut world);
+    assert_eq!(world.conditions()[0], "Ready False WaitingForAddon");
+    assert_eq!(world.plan().again, Some(Duration::from_secs(1)));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! Traefik may have seen a change that our watch has not, so the cache alone lets no request pass. A request waits for
 //! a [`Look`] that began after it came, and shares that with all others that wait.
+#![expect(clippy::disallowed_methods, reason = "shell: paces its reads by the clock")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,14 +15,16 @@ use k8s_openapi::api::networking::v1::Ingress;
 use prometheus_client::metrics::counter::Counter;
 use serde_json::json;
 use tokio::sync::{Mutex, Semaphore, watch};
-use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::route::Route;
 
 /// Requests of one app that a replica holds.
 pub(crate) const MOST_HELD: usize = 4096;
-/// Between the beginnings of two looks, so that no visitor decides the load on the API server.
+/// Between the beginnings of two looks on average, so that no visitor decides the load on the API server.
 const PACE: Duration = Duration::from_millis(20);
+/// So many looks may be ahead of that pace: Traefik chains six checks for one request.
+const EARLY_LOOKS: u32 = 5;
 /// How long a look tries.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The same while the API server is known to fail and the app to run: each check of the chain delays a request by it.
@@ -57,15 +60,14 @@ pub(crate) struct Gate {
 
 struct Turn {
     last: Look,
-    pace: Interval,
+    /// When the pace allows the next look.
+    due: Instant,
     told: Told,
 }
 
 impl Gate {
     pub(crate) fn new(name: String, ingresses: Collection, wakes: Counter) -> Self {
-        let mut pace = interval(PACE);
-        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let turn = Mutex::new(Turn { last: Look::default(), pace, told: Told::default() });
+        let turn = Mutex::new(Turn { last: Look::default(), due: Instant::now(), told: Told::default() });
         let (room, watched) = (Semaphore::new(MOST_HELD), watch::Sender::new(Default::default()));
         Self { name, ingresses, wakes, room, watched, begun: AtomicU64::new(0), turn }
     }
@@ -90,9 +92,13 @@ impl Gate {
 
     async fn look_after(&self, number: u64) -> Look {
         let mut turn = self.turn.lock().await;
-        let Turn { last, pace, told } = &mut *turn;
+        let Turn { last, due, told } = &mut *turn;
         if last.number <= number {
-            pace.tick().await;
+            let pause = due.saturating_duration_since(Instant::now()).saturating_sub(PACE * EARLY_LOOKS);
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
+            *due = Instant::now().max(*due) + PACE;
             let number = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
             let (changes, watched) = self.watched.borrow().clone();
             let mut route = if changes == last.changes { Arc::clone(&last.route) } else { watched };

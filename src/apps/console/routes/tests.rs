@@ -12,7 +12,7 @@ use bko_runtime::requests::Requests;
 use k8s_openapi::api::networking::v1::Ingress;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
 use super::*;
@@ -150,6 +150,24 @@ async fn a_thousand_requests_wake_once_and_pass_when_the_check_is_off() {
     let api = lock(&world.api);
     assert_eq!((api.patches, world.console.metrics.wakes.get()), (1, 1));
     assert!(api.reads <= 4, "{} reads", api.reads);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_checks_of_one_chain_pass_at_once_and_further_ones_are_paced() {
+    let world = World::new(Some("awake"));
+    let check = async |count: usize| {
+        for _ in 0..count {
+            assert_eq!(world.status(WAKE, &[]).await, 200);
+        }
+    };
+    timeout(7 * LATENCY, check(6)).await.unwrap();
+    assert_eq!(lock(&world.api).reads, 6);
+
+    // However long nobody has asked, a second has room for 50 reads and the early ones.
+    sleep(Duration::from_secs(60)).await;
+    timeout(Duration::from_secs(1), check(100)).await.unwrap_err();
+    let reads = lock(&world.api).reads - 6;
+    assert!((54..=56).contains(&reads), "{reads} reads");
 }
 
 #[tokio::test(start_paused = true)]

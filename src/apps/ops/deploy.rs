@@ -75,9 +75,11 @@ impl Deploy {
     /// Fails as the deploy would, and writes nothing.
     pub async fn check(&self, ctx: &Context) -> Outcome<Checked> {
         super::rehearse::require_for(ctx, self).await?;
-        let (mut app, config) = (ctx.app().await?, ctx.config().await.ok());
+        let (before, config) = tokio::join!(ctx.app(), ctx.config());
+        let (before, config) = (before?, config.ok());
+        let mut app = before.clone();
         self.apply(&mut app, config.as_ref())?;
-        super::switches::require_consent(ctx, self).await?;
+        super::switches::require_consent_on(ctx, &before, self).await?;
         let live = ctx.release(app.status.and_then(|status| status.live_release)).await;
         Ok(Checked {
             spec: AppSpec { source: app.spec.source, build: app.spec.build, ..AppSpec::default() },
@@ -184,5 +186,39 @@ impl Settings {
 impl From<settings_file::File> for Settings {
     fn from(file: settings_file::File) -> Self {
         Self { place: file.place, spec: file.settings }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::time::Duration;
+
+    use http::{StatusCode, Uri};
+    use serde_json::json;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_reads_the_app_once_and_beside_the_installations_settings() {
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&requests);
+        let answer = move |uri: Uri| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            async move {
+                sleep(Duration::from_secs(1)).await;
+                if uri.path().ends_with("/apps/shop") {
+                    (StatusCode::OK, json!(App::new("shop", AppSpec::default())).to_string())
+                } else {
+                    (StatusCode::FORBIDDEN, json!({"code": 403, "reason": "Forbidden"}).to_string())
+                }
+            }
+        };
+        let client = kube::Client::new(axum::Router::<()>::new().fallback(answer), "");
+        let (ctx, deploy) = (Context::new(client, "shop", drop).unwrap(), Deploy::default());
+        let checked = timeout(Duration::from_millis(1500), Box::pin(deploy.check(&ctx))).await.unwrap().unwrap();
+        assert_eq!((checked.builder, requests.load(Ordering::Relaxed)), (None, 2));
     }
 }

@@ -85,8 +85,9 @@ impl Order {
         let change = match self {
             Self::Deploy(deploy) => {
                 super::rehearse::require_for(ctx, &deploy).await?;
-                let config = ctx.config().await.ok();
-                switches::require_consent(ctx, &deploy).await?;
+                let (config, consent) = tokio::join!(ctx.config(), switches::require_consent(ctx, &deploy));
+                consent?;
+                let config = config.ok();
                 deploy.provide(ctx, config.as_ref()).await?;
                 super::connection::warn_of_pause(ctx, deploy.source.as_ref()).await;
                 Change::deploy(*deploy, config)

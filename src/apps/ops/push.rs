@@ -81,7 +81,7 @@ impl Push {
             None => (Vec::new(), Box::new(tokio::io::empty())),
         };
         let line = Cursor::new(Packs { is_shallow: self.is_shallow, earlier }.line());
-        let sources = Sources::of(ctx, &ctx.app().await?).await?;
+        let sources = Sources::read(ctx).await?;
         let sha256 = sources.add(line.chain(before).chain(pack)).await.map_err(|failure| {
             let is_too_large = failure.cause().is_some_and(|problem| problem.reason == Reason::TooLarge);
             let cure = "a push includes the Git history; push from a shallow clone, or run `bko-install app deploy`";

@@ -70,15 +70,24 @@ pub struct Sources {
 impl Sources {
     /// Waits until the controller has given the app its token.
     pub async fn of(ctx: &Context, app: &App) -> Outcome<Self> {
-        let id = project::id(app);
-        // The Secret of an earlier app of this name opens nothing of this one.
+        until(|| async { Ok(Self::opened_by(ctx, app, ctx.get::<Secret>(project::PUSH_SECRET).await?)) }).await
+    }
+
+    /// The same for the App as it is now, which is read together with its token.
+    pub(crate) async fn read(ctx: &Context) -> Outcome<Self> {
+        let (app, secret) = tokio::join!(ctx.app(), ctx.get::<Secret>(project::PUSH_SECRET));
+        let app = app?;
+        match Self::opened_by(ctx, &app, secret.ok().flatten()) {
+            Some(sources) => Ok(sources),
+            None => Self::of(ctx, &app).await,
+        }
+    }
+
+    /// The Secret of an earlier app of this name opens nothing of this one.
+    fn opened_by(ctx: &Context, app: &App, secret: Option<Secret>) -> Option<Self> {
+        let (id, token) = (project::id(app), String::from_utf8(secret?.data?.remove("token")?.0).ok()?);
         let user = format!("{}:", User::Push(id.clone()).name());
-        let token = until(|| async {
-            let secret = ctx.get::<Secret>(project::PUSH_SECRET).await?;
-            let token = secret.and_then(|secret| String::from_utf8(secret.data?.remove("token")?.0).ok());
-            Ok(token.filter(|token| token.starts_with(&user)))
-        });
-        Ok(Self { token: token.await?, client: ctx.client.clone(), id })
+        token.starts_with(&user).then(|| Self { client: ctx.client.clone(), id, token })
     }
 
     /// For whoever has the installation's key. It needs no controller.
@@ -225,5 +234,49 @@ fn accepted(what: &str, (status, text): (StatusCode, String)) -> Outcome<String>
         507 => Err(failure.hint("free up disk space with `bko-install app registry collect`")),
         404 | 500.. => Err(failure.hint("check that the registry is running: `bko-install cluster check`")),
         _ => Err(failure),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use bko_apps_core::api::AppSpec;
+    use bko_runtime::lock;
+    use http::Uri;
+    use k8s_openapi::ByteString;
+    use serde_json::json;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    fn app() -> App {
+        App::new("shop", AppSpec::default())
+    }
+
+    /// Each answer takes a second, and the Secret holds these tokens in turn.
+    fn cluster(tokens: Vec<String>) -> Context {
+        let tokens = Arc::new(Mutex::new(tokens.into_iter()));
+        let answer = move |uri: Uri| {
+            let object = if uri.path().ends_with(project::PUSH_SECRET) {
+                json!({"metadata": {}, "data": {"token": ByteString(lock(&tokens).next().unwrap().into_bytes())}})
+            } else {
+                json!(app())
+            };
+            async move {
+                sleep(Duration::from_secs(1)).await;
+                object.to_string()
+            }
+        };
+        Context::new(Client::new(axum::Router::<()>::new().fallback(answer), ""), "shop", drop).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_token_is_read_beside_the_app_and_that_of_an_earlier_app_is_not_taken() {
+        let [own, earlier] = [project::id(&app()), "earlier".to_owned()].map(|id| User::Push(id).token(b"key"));
+        let ctx = cluster(vec![own.clone()]);
+        assert_eq!(timeout(Duration::from_millis(1500), Sources::read(&ctx)).await.unwrap().unwrap().token, own);
+        let ctx = cluster(vec![earlier.clone(), earlier, own.clone()]);
+        assert_eq!(Sources::read(&ctx).await.unwrap().token, own);
     }
 }

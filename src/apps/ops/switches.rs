@@ -13,8 +13,12 @@ use super::event::Event;
 
 /// Refuses a deploy that would switch to an add-on which it does not name.
 pub(super) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
-    let app = ctx.app().await?;
-    keep_restored_volumes(&app, deploy)?;
+    require_consent_on(ctx, &ctx.app().await?, deploy).await
+}
+
+/// The same for an App that has just been read.
+pub(super) async fn require_consent_on(ctx: &Context, app: &App, deploy: &Deploy) -> Outcome {
+    keep_restored_volumes(app, deploy)?;
     let file = deploy.settings.as_ref().map(|settings| (settings.place.as_str(), &settings.spec.bindings[..]));
     if app.spec.bindings.is_empty() && file.is_none_or(|(_, bindings)| bindings.is_empty()) {
         return Ok(());
@@ -23,7 +27,7 @@ pub(super) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
     let live = live.as_ref().map(|live| &live.spec.bindings[..]);
     // Somebody who may deploy need not have the right to read config vars.
     let config_vars = config::list(ctx).await.map(|(_, names)| names).unwrap_or_default();
-    switches::check(&app, file, live, &config_vars, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
+    switches::check(app, file, live, &config_vars, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
 }
 
 /// After a rollback of data, `shpyrd.yaml` may still name a volume with the data that the rollback has left behind.

@@ -189,7 +189,7 @@ async fn cancel(call: Call) -> Outcome<Cancelled> {
 
 /// They are opened by the project's own token, which opens no other project's.
 async fn sources(ctx: &Context) -> Outcome<Sources> {
-    Sources::of(ctx, &ctx.app().await?).await
+    Sources::read(ctx).await
 }
 
 async fn has_source(call: Call) -> Outcome<StoredSource> {

@@ -122,7 +122,10 @@ impl Pass<'_> {
                 answers.pods = Some(self.get("v1", &format!("pods?labelSelector={}", label::APP)).await?.items()?);
             }
             Question::Log { pod, lines } => {
-                let log = self.log(&pod, lines, false).await;
+                let log = match context.reports.printed(self.key, &pod) {
+                    Some(report) => report,
+                    None => self.log(&pod, lines, false).await,
+                };
                 answers.logs.insert(pod, log);
             }
             Question::PreviousLog { pod, lines } => {

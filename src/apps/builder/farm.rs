@@ -94,6 +94,8 @@ pub(crate) struct Farm<'a> {
     pub(crate) quiet: bool,
     /// Whether the app is built without its cache, on freshly pulled base images.
     pub(crate) no_cache: bool,
+    /// A client of the registry that has logged in during a build.
+    pub(crate) registry: Option<bko_registry::Client>,
     /// What was said while waiting for a daemon.
     notices: BTreeSet<String>,
     stops: Stops,
@@ -106,8 +108,9 @@ impl<'a> Farm<'a> {
         log.hide_secrets_of(order);
         let arch = order.settings.arch.first().map(String::as_str);
         let (image, folder) = (order.image.clone(), args.work_dir.clone());
-        let notices = BTreeSet::new();
-        let farm = Self { args, order, log, arch, image, folder, quiet: false, no_cache: false, notices, stops };
+        let (registry, notices) = (None, BTreeSet::new());
+        let farm =
+            Self { args, order, log, arch, image, folder, quiet: false, no_cache: false, registry, notices, stops };
         farm.furnish().map(|()| farm)
     }
 

@@ -12,6 +12,7 @@ use bko_apps_core::{image, procfile};
 use crate::choose::Choice;
 use crate::farm::{Farm, option};
 use crate::push::{NO_CACHE, push};
+use crate::registry::EarlyLogin;
 use crate::report::{self, broken};
 use crate::tree::Tree;
 use crate::{buildpacks, user};
@@ -55,7 +56,9 @@ impl Recipe {
                 buildpacks::prepare(farm, builder, tree, secrets, &mut self.stores, report).await?
             }
         };
+        let login = EarlyLogin::begin(farm);
         let pushed = push(farm, &name, &words, report).await;
+        farm.registry = login.and_then(EarlyLogin::end);
         let has_buildpacks = matches!(self.choice, Choice::Buildpacks { .. });
         let digest = if has_buildpacks { pushed.map_err(buildpacks::explain) } else { pushed };
         user::give(farm, digest?).await

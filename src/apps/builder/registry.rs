@@ -1,11 +1,13 @@
-//! What the Job itself asks of the registry. IO: reads an image that was pushed, and writes an index.
+//! What the Job itself asks of the registry. IO: logs in, reads an image that was pushed, and writes an index.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bko_apps_core::api::BuildFailure;
 use bko_apps_core::config::REGISTRY;
 use bko_registry::{Client, Credentials, Descriptor, IMAGE_INDEX, Manifest, Reference, Settings};
 use serde_json::Value;
+use tokio::task::JoinHandle;
 
 use crate::farm::{Farm, Outage, read};
 use crate::report::failure;
@@ -22,6 +24,40 @@ pub(crate) fn pinned(farm: &Farm<'_>, digest: &str) -> String {
     format!("{}@{digest}", farm.image.rsplit_once(':').map_or(&*farm.image, |(name, _)| name))
 }
 
+/// A client that connects and logs in while the daemon builds, so that the pushed image can be read at once.
+pub(crate) struct EarlyLogin {
+    client: Arc<OnceLock<Client>>,
+    task: JoinHandle<()>,
+}
+
+impl EarlyLogin {
+    /// None if the image will not be read, or goes to an external registry, which the Job need not reach.
+    pub(crate) fn begin(farm: &Farm<'_>) -> Option<Self> {
+        if farm.order.settings.root == Some(true) || !is_bundled(&farm.image) {
+            return None;
+        }
+        let (settings, credentials) = access(farm).ok()?;
+        Some(Self::spawn(settings, credentials, farm.image.parse().ok()?))
+    }
+
+    /// A failure is left to the request that needs the answer.
+    fn spawn(settings: Settings, credentials: Credentials, image: Reference) -> Self {
+        let client = Arc::new(OnceLock::<Client>::new());
+        let shared = Arc::clone(&client);
+        let task = tokio::spawn(async move {
+            let Ok(made) = Client::new(settings, credentials) else { return };
+            let _ = shared.get_or_init(|| made).manifest(&image).await;
+        });
+        Self { client, task }
+    }
+
+    /// The client, as far as it has come. A login that hangs would hold up the next one, so it is given up.
+    pub(crate) fn end(self) -> Option<Client> {
+        self.task.abort();
+        self.client.get().cloned()
+    }
+}
+
 /// The manifest of an image that one daemon has pushed, and its configuration.
 pub(crate) async fn image(farm: &mut Farm<'_>, name: &str) -> Result<(Descriptor, Value), BuildFailure> {
     let client = client(farm)?;
@@ -35,9 +71,17 @@ pub(crate) async fn put(farm: &mut Farm<'_>, index: &Manifest) -> Result<String,
 }
 
 fn client(farm: &Farm<'_>) -> Result<Client, BuildFailure> {
+    if let Some(client) = &farm.registry {
+        return Ok(client.clone());
+    }
+    let (settings, credentials) = access(farm)?;
+    Client::new(settings, credentials).map_err(|error| failure("JobFailed", error.to_string()))
+}
+
+fn access(farm: &Farm<'_>) -> Result<(Settings, Credentials), BuildFailure> {
     let settings = Settings { authorities: read(&farm.path("trust/ca.pem"))?.into_bytes(), ..Settings::default() };
     let credentials = Credentials::from_pull_secret(read(&farm.path("docker/config.json"))?.as_bytes());
-    Client::new(settings, credentials.unwrap_or_default()).map_err(|error| failure("JobFailed", error.to_string()))
+    Ok((settings, credentials.unwrap_or_default()))
 }
 
 /// Waits for the bundled registry, which a collection restarts.
@@ -78,4 +122,41 @@ async fn store(client: &Client, name: &str, index: &Manifest) -> anyhow::Result<
     let Reference { repository, tag, .. } = name.parse()?;
     let kind = index.media_type.as_deref().unwrap_or(IMAGE_INDEX);
     Ok(client.put_manifest(&repository, tag.as_deref(), kind, index.to_bytes().into()).await?.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Answers one request as an empty registry, and returns whether it had a login.
+    async fn answer(listener: &TcpListener) -> bool {
+        let (mut stream, mut head) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+        while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
+        let has_login = head.to_lowercase().contains("authorization: basic ");
+        let status =
+            if has_login { "404 Not Found" } else { "401 Unauthorized\r\nwww-authenticate: Basic realm=\"r\"" };
+        let answer = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+        stream.write_all(answer.as_bytes()).await.unwrap();
+        has_login
+    }
+
+    #[tokio::test]
+    async fn the_first_request_after_a_build_has_the_early_login() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let host = listener.local_addr().unwrap().to_string();
+        let image: Reference = format!("{host}/apps/shop:b1").parse().unwrap();
+        let credentials = Credentials::basic(&host, "push", "secret");
+        let settings = Settings { plain_http: vec![host], ..Settings::default() };
+        let login = EarlyLogin::spawn(settings, credentials, image.clone());
+        let story = async {
+            assert_eq!([answer(&listener).await, answer(&listener).await], [false, true]);
+            let client = login.end().unwrap();
+            let (found, has_login) = tokio::join!(client.manifest(&image), answer(&listener));
+            assert!(has_login && found.is_err_and(|error| error.status() == Some(404)));
+        };
+        tokio::time::timeout(TIMEOUT, story).await.unwrap();
+    }
 }

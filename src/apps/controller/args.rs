@@ -66,7 +66,7 @@ impl Run for ServerArgs {
             let (mut registry, notifier) = (Registry::default(), Notifier::default());
             let files = self.files(&mut registry).map_err(|error| Failure::new(Code::Usage, error))?;
             let (server, listener) = start(&self.controller, MANAGER, global).await?;
-            // Each project has a watch, and each watch a connection.
+            // Without HTTP/2, each project's watch takes a connection.
             descriptors::raise();
             let metrics = Metrics::register(&mut registry);
             let has_edge = files.settings().config.routing.mode == RoutingMode::Edge;

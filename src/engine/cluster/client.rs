@@ -4,6 +4,7 @@
 mod fields;
 mod first_request;
 mod kubeconfig;
+mod multiplex;
 mod proxy;
 mod token_file;
 mod transport;

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::project::ROLE;
-use bko_testkit::{Cluster, Test, control_plane, eventually, test};
+use bko_engine::cluster::client::{ConnectOptions, connect};
+use bko_testkit::{Cluster, Test, control_plane, eventually, in_time, test};
+use http_body_util::BodyExt as _;
+use kube::client::Body;
 use serde_json::{Value, json};
 
 use crate::fixture::{Platform, path};
@@ -14,6 +17,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_schema_refuses_what_cannot_be),
         test!(a_project_without_the_role_waits_for_it).variant(),
+        test!(more_watches_than_one_connection_takes_all_see_a_change),
         test!(a_refused_write_fails_the_rollout_and_is_told).variant(),
         test!(an_app_outside_its_namespace_is_told_so),
     ]
@@ -66,6 +70,42 @@ async fn a_project_without_the_role_waits_for_it(cluster: Arc<Cluster>) -> Resul
     project.reaches("NoAccess").await?;
     project.grant(|_| true).await?;
     project.live(2).await.map(drop)
+}
+
+/// An API server allows 100 streams on a connection.
+async fn more_watches_than_one_connection_takes_all_see_a_change(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::named(&cluster, "many-watches").await?;
+    project.grant(|_| true).await?;
+    let account = Platform::account();
+    let options = ConnectOptions { kubeconfig: Some(&account), context: None, user_agent: "watcher", deadline: None };
+    let client = connect(&options).await?;
+    let is_granted = async || {
+        let request = http::Request::get(path("Secret", &project.namespace)).body(Vec::new())?;
+        client.request_text(request).await?;
+        Ok(())
+    };
+    eventually("the right is there", is_granted).await?;
+
+    let watch = |namespace: &str| http::Request::get(path("Secret", namespace) + "?watch=true").body(Body::empty());
+    let mut bodies = Vec::new();
+    for _ in 0..120 {
+        let answer = client.send(watch(&project.namespace)?).await?;
+        ensure!(answer.status() == 200 && answer.version() == http::Version::HTTP_2, "{answer:?}");
+        bodies.push(answer.into_body());
+    }
+    // The API server authorises each stream, and not the connection.
+    let answer = client.send(watch("default")?).await?;
+    ensure!(answer.status() == 403 && answer.version() == http::Version::HTTP_2, "{answer:?}");
+
+    project.put("Secret", "news", json!({"stringData": {"A": "1"}})).await?;
+    for mut body in bodies {
+        let mut seen = String::new();
+        while !seen.contains("\"news\"") {
+            let frame = in_time("a watch reports the Secret", body.frame()).await?.context("a watch has ended")??;
+            seen.push_str(&String::from_utf8_lossy(frame.data_ref().context("a watch has sent trailers")?));
+        }
+    }
+    Ok(())
 }
 
 async fn a_refused_write_fails_the_rollout_and_is_told(cluster: Arc<Cluster>) -> Result<()> {

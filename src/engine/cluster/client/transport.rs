@@ -20,11 +20,13 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use kube::client::{AuthError, Body, ClientBuilder, ConfigExt as _};
 use kube::{Client, Config};
 use tokio::net::TcpStream;
+use tower::layer::layer_fn;
 use tower::util::MapRequestLayer;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
 use super::CONNECT;
 use super::kubeconfig::Access;
+use super::multiplex::{Multiplex, can_share};
 use super::proxy::{self, Protocol, Proxy};
 
 pub(super) fn client(Access { mut config, proxy, mut token_file, .. }: Access) -> kube::Result<Client> {
@@ -38,7 +40,11 @@ pub(super) fn client(Access { mut config, proxy, mut token_file, .. }: Access) -
     let is_ours = |proxy: &Proxy| proxy.protocol == Protocol::Socks5 || (proxy.protocol == Protocol::Http && is_plain);
     let Some(proxy) = proxy.clone().filter(is_ours) else {
         config.proxy_url = proxy.as_ref().map(tunnel).transpose().map_err(kube::Error::HttpError)?;
-        return Ok(authenticated(|| ClientBuilder::try_from(config))?.with_layer(&with_token).build());
+        let shared = can_share(&config).then(|| config.clone());
+        let multiplex = layer_fn(move |usual| Multiplex::new(usual, shared.clone()));
+        let builder = authenticated(|| ClientBuilder::try_from(config))?;
+        // The last layer is the outermost, so shared connections get the token too.
+        return Ok(builder.with_layer(&multiplex).with_layer(&with_token).build());
     };
     if let (Protocol::Http, Some((user, password))) = (proxy.protocol, &proxy.login) {
         let login = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));

@@ -51,7 +51,7 @@ help:
 	@echo 'make release    pack it with licences, man pages, completions and the SBOM into $(DIST); ARCH=arm64 cross-compiles'
 	@echo 'make macos      compile and link the executable for macOS, which nothing here can run'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
-	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name only prints'
+	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name runs one'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
 	@echo 'make format     format the code'

@@ -98,6 +98,22 @@ async fn changed_lines(tools: &Tools, farm: &mut Farm, job: &mut Job, table: &mu
     by_hand.build(job, Instant::now(), &[&export]).await?;
     job.on_the_farm(farm.prepared("build", &[])).await?;
     let language = job.project.language;
+    let work = format!("{language}, warm");
+
+    // A new daemon takes up to a minute, so it has no part in the further rounds of the other rows.
+    let side = async |side: usize| {
+        job.change()?;
+        if side == 0 {
+            return job.on_the_farm(farm.prepared("build", &[])).await;
+        }
+        let begun = Instant::now();
+        let daemon = Daemon::start(tools, "new").await?;
+        let took = daemon.build(job, begun, &[&import, &export]).await?;
+        daemon.remove().map(|()| took)
+    };
+    let peer = "a new `buildkitd` with a cache in the registry";
+    table.compare(2, side, |table, [warm, new]| table.row(&work, "s", warm, peer, new)).await?;
+
     let side = async |side: usize| {
         job.change()?;
         match side {
@@ -106,26 +122,14 @@ async fn changed_lines(tools: &Tools, farm: &mut Farm, job: &mut Job, table: &mu
                 end(farm, "stop", job).await?;
                 job.on_the_farm(farm.prepared("build", &[])).await
             }
-            2 => by_hand.build(job, Instant::now(), &[]).await,
-            _ => {
-                let begun = Instant::now();
-                let daemon = Daemon::start(tools, "new").await?;
-                let took = daemon.build(job, begun, &[&import, &export]).await?;
-                daemon.remove().map(|()| took)
-            }
+            _ => by_hand.build(job, Instant::now(), &[]).await,
         }
     };
+    let peer = "a `buildkitd` kept by hand";
     table
-        .compare(3, side, |table, [warm, woken, kept, new]| {
-            table.row(
-                &format!("{language}, warm"),
-                "s",
-                warm,
-                "a new `buildkitd` with a cache in the registry",
-                new,
-            )?;
-            table.row(&format!("{language}, warm"), "s", warm, "a `buildkitd` kept by hand", kept)?;
-            table.row(&format!("{language}, woken from zero"), "s", woken, "a `buildkitd` kept by hand", kept)
+        .compare(3, side, |table, [warm, woken, kept]| {
+            table.row(&work, "s", warm, peer, kept)?;
+            table.row(&format!("{language}, woken from zero"), "s", woken, peer, kept)
         })
         .await?;
     by_hand.remove()

@@ -1,7 +1,8 @@
 #!/bin/bash
 # Runs the benches, and writes their tables into docs/develop/benchmarks.md: `make bench`.
 #   run.sh EXECUTABLE RESULTS [BENCH...]
-# Results are kept by the executable's digest, so a run that was cut off goes on. Named benches run again, and only print.
+# Results are kept by the executable's digest, so a run that was cut off goes on. Named benches run again, and their
+# results are printed and kept for the next whole run. A trial is only printed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -38,35 +39,66 @@ bench() {
     cargo bench --quiet --locked --profile dev --bench "$@"
 }
 
+# One call of Cargo keeps all cores busy, and shows a compile error before anything is measured.
 prepare() {
-    [ ! -e "tests/tools/benches/$1.sh" ] || "tests/tools/benches/$1.sh"
-    bench "$1" --no-run
+    local name
+    for name in "$@"; do
+        [ ! -e "tests/tools/benches/$name.sh" ] || "tests/tools/benches/$name.sh"
+    done
+    [ $# = 0 ] || cargo bench --quiet --locked --profile dev --no-run "${@/#/--bench=}"
 }
 
-if [ $# -gt 0 ]; then
-    for name in "$@"; do prepare "$name" && bench "$name" || exit; done
+# Runs one of the named benches, or one of a whole run, whose progress only goes to its log.
+logged() {
+    if [ ${#named[@]} = 0 ]; then
+        bench "$1" >"$results/$1.part" 2>"$results/$1.log"
+    else
+        { bench "$1" >"$results/$1.part"; } 2>&1 | tee "$results/$1.log" >&2
+    fi
+}
+
+named=("$@")
+shortened=${BKO_BENCH_ROUNDS-}${BKO_BENCH_DIVISOR-}
+# A trial: it is shortened, or has another Kubernetes than the page.
+if [ ${#named[@]} -gt 0 ] && [ -n "$shortened${KUBEBUILDER_ASSETS-}" ]; then
+    prepare "${named[@]}"
+    for name in "${named[@]}"; do bench "$name"; done
     exit
 fi
 
-[ -z "${BKO_BENCH_ROUNDS-}${BKO_BENCH_DIVISOR-}" ] ||
+[ -z "$shortened" ] ||
     fail 'a shortened run does not write the page' 'name a bench with BENCH=, or unset BKO_BENCH_ROUNDS and BKO_BENCH_DIVISOR'
-mapfile -t names < <(sed -n '/^\[\[bench\]\]$/{n;s/^name = "\(.*\)"$/\1/p}' Cargo.toml benches/*/Cargo.toml)
+pending=("${named[@]}")
+if [ ${#named[@]} = 0 ]; then
+    while read -r name; do
+        [ -e "$results/$name.md" ] || pending+=("$name")
+    done < <(sed -n '/^\[\[bench\]\]$/{n;s/^name = "\(.*\)"$/\1/p}' Cargo.toml benches/*/Cargo.toml)
+fi
+prepare "${pending[@]}"
 mkdir -p "$results"
+touch "$results/times"
 failed=()
-for name in "${names[@]}"; do
-    [ ! -e "$results/$name.md" ] || continue
-    prepare "$name"
+for name in "${pending[@]}"; do
     await_quiet
+    rm -f "$results/$name.md"
     begun=$SECONDS
-    if bench "$name" >"$results/$name.part" 2>"$results/$name.log"; then
+    if logged "$name"; then
         mv "$results/$name.part" "$results/$name.md"
+        [ ${#named[@]} = 0 ] || cat "$results/$name.md"
+        echo "$name $((SECONDS - begun))" >>"$results/times"
         echo "$name: $((SECONDS - begun)) s"
+        grep '^wide: ' "$results/$name.log" || true
     else
         failed+=("$name")
         echo "$name: failed; see $results/$name.log"
     fi
 done
 [ ${#failed[@]} = 0 ] || fail "these benches failed: ${failed[*]}" '"make bench" goes on with them'
+[ ${#named[@]} = 0 ] || exit 0
+
+# The last run of each bench counts.
+awk '{ took[$1] = $2 } END { for (name in took) { printf "%5d s  %s\n", took[name], name; all += took[name] }
+    printf "%5d s  in all\n", all }' "$results/times" | sort -rn
 
 cat >"$results/machine.md" <<END
 <!-- table: machine -->

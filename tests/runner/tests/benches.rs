@@ -4,6 +4,7 @@
 mod report;
 
 use std::pin::pin;
+use std::process::Command;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -61,4 +62,49 @@ fn a_baseline_with_fewer_rounds_is_repeated() {
     assert!(table.row("work", "s", &[1.0], "peer", &[1.0, 1.0]).is_err());
     table.row("work", "s", &[3.0, 3.0, 6.0], "peer", &[2.0, 4.0]).unwrap();
     assert_eq!(table.body(), "| work | 3.00 s | peer | 3.00 s | 1.00 | 0.75–3.0 |");
+}
+
+/// Makes a checkout with the benches `one` and `two`, whose table is the value of `FIGURE`, on a quiet machine.
+const CHECKOUT: &str = r#"
+mkdir -p benches/more docs/develop
+cp "$0" benches
+printf '[[bench]]\nname = "one"\n' >Cargo.toml
+printf '[[bench]]\nname = "two"\n' >benches/more/Cargo.toml
+printf '<!-- table: %s -->\n' machine one two >docs/develop/benchmarks.md
+cargo() {
+    shift 5
+    echo "$*" >>calls
+    [ "$1" != --no-run ] || return 0
+    [ "$2" != "${FAILING-}" ] && printf '<!-- table: %s -->\n| %s |\n' "$2" "$FIGURE"
+}
+head() { echo "cpu 0 0 0 $(date +%s%N) 0 0 0 0"; }
+sleep() { :; }
+readelf() { :; }
+export -f cargo head sleep readelf
+run() { bash benches/run.sh /bin/true results "$@" >&2; }
+"#;
+
+/// Runs this script there. Returns the calls of Cargo, and then the figures on the page.
+fn after(script: &str) -> Vec<String> {
+    let (folder, mut bash) = (tempfile::tempdir().unwrap(), Command::new("bash"));
+    let script = format!("{CHECKOUT}{script}\ncat calls; tail -n 4 docs/develop/benchmarks.md | grep -v table");
+    bash.args(["-ec", &script]).arg(std::fs::canonicalize("../../benches/run.sh").unwrap());
+    let output = bash.current_dir(&folder).env_clear().env("PATH", "/usr/bin:/bin").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn a_whole_run_compiles_once_and_resumes_where_it_stopped() {
+    let seen = after("FIGURE=1 FAILING=two run && exit 1; FIGURE=2 run; FIGURE=3 run");
+    let first = ["--no-run --bench=one --bench=two", "--bench one", "--bench two"];
+    assert_eq!(seen[..3], first);
+    assert_eq!(seen[3..], ["--no-run --bench=two", "--bench two", "| 1 |", "| 2 |"]);
+}
+
+#[test]
+fn a_named_bench_replaces_its_result_and_a_trial_does_not() {
+    let trials = "BKO_BENCH_ROUNDS=1 run one; BKO_BENCH_DIVISOR=4 run one; KUBEBUILDER_ASSETS=other run one";
+    let seen = after(&format!("FIGURE=1 run one; FIGURE=2 run one; export FIGURE=3; {trials}; run"));
+    assert_eq!(seen[seen.len() - 4..], ["--no-run --bench=two", "--bench two", "| 2 |", "| 3 |"]);
 }

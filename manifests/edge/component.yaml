@@ -182,7 +182,7 @@ values:
   edge.resources.limits.memory:
     type: size
     default: 1Gi
-    description: Memory limit of a pod of the edge
+    description: Memory limit of a pod of the edge; Traefik collects garbage more often as it nears three quarters of it
   edge.nodeSelector:
     type: map
     items: string

@@ -236,6 +236,22 @@ fn only_named_proxies_are_believed() {
 }
 
 #[test]
+fn go_collects_seldom_and_below_the_limit_of_the_pod() {
+    let collector = |set: &[&str]| {
+        let rendered = apps(set);
+        let env = &pod(&rendered, TRAEFIK)["containers"][0]["env"];
+        json!(["GOGC", "GOMEMLIMIT"].map(|name| list(env).find(|one| one["name"] == name).map(|one| &one["value"])))
+    };
+    assert_eq!(collector(&[]), json!(["300", "805306368"]));
+    for (limit, bytes) in [("1.5Gi", "1207959552"), ("1G", "750000000"), ("2000000000", "1500000000")] {
+        let set = format!("edge.resources.limits.memory={limit}");
+        assert_eq!(collector(&[set.as_str()]), json!(["300", bytes]), "{limit}");
+    }
+    let unlimited = ["edge.resources.requests.memory=0", "edge.resources.limits.memory=0"];
+    assert_eq!(collector(&unlimited), json!([null, null]));
+}
+
+#[test]
 fn a_change_of_either_file_replaces_the_pods_and_no_other_does() {
     let template = |set: &[&str]| body(&apps(set), TRAEFIK)["spec"]["template"].clone();
     let usual = template(&[]);

@@ -712,6 +712,7 @@ fn expressions_that_are_whole_scalars_come_out_as_values() {
         ("  a: {% if flag %}yes{% else %}no{% endif %}-{% if flag %}b{% endif %}\n", json!({"a": "yes-b"})),
         ("  a:\n    {{ name }}\n", json!({"a": "plain"})),
         ("  a: {{ wait }}\n  b: {{ wait|seconds + 30 }}\n", json!({"a": "120s", "b": 150})),
+        ("  a: {{ '1.5Ki'|bytes }}\n  b: {{ '2e9'|bytes // 4 }}\n", json!({"a": 1536, "b": 500_000_000})),
         ("  a: {{ name|safe }}\n", json!({"a": "plain"})),
     ] {
         if expected.is_null() {
@@ -767,6 +768,8 @@ fn faults_of_templates_have_file_and_line() {
         ("  a: 1\n{% if %}\n", "6: template: unexpected end of block"),
         ("  a: {{ fail('no: ' ~ name) }}\n", "5: no: plain"),
         ("  a: {{ name|seconds }}\n", "5: \"plain\" is not a duration"),
+        ("  a: {{ name|bytes }}\n", "5: \"plain\" is not a size"),
+        ("  a: {{ '8Ei'|bytes }}\n", "5: \"8Ei\" is not a size"),
         ("{% for i in list %}\n  c: 1\n{% endfor %}\n", "6: data: duplicate entry with key \"c\""),
     ] {
         let found = faults(&config_map(text));

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::quantity::Quantity;
 use minijinja::value::{Serde, Value as Jinja};
 use minijinja::{Environment, Error, ErrorKind, Output, OutputSpan, OutputSpanKind, State, UndefinedBehavior};
 use serde_json::Value;
@@ -61,6 +62,7 @@ impl Renderer {
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
         environment.set_formatter(write_value);
         environment.add_filter("seconds", seconds);
+        environment.add_filter("bytes", bytes);
         environment.add_filter("tojson", to_json);
         environment.add_filter("sha256", sha256);
         environment.add_filter("base64", to_base64);
@@ -171,6 +173,13 @@ fn seconds(duration: &str) -> Result<u64, Error> {
     syntax::duration(duration)
         .map(|duration| duration.as_secs())
         .ok_or_else(|| Error::new(ErrorKind::InvalidOperation, format!("\"{duration}\" is not a duration")))
+}
+
+/// `{{ limits.memory | bytes }}`: a size as a number. Like Kubernetes and Go, it counts in 63 bits.
+fn bytes(size: &str) -> Result<i64, Error> {
+    Quantity::parse(size)
+        .and_then(|quantity| i64::try_from(quantity.units()).ok())
+        .ok_or_else(|| Error::new(ErrorKind::InvalidOperation, format!("\"{size}\" is not a size")))
 }
 
 /// `{{ '--flag=' ~ x|tojson }}`: the text of a value. The engine's own filter

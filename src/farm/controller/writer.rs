@@ -9,10 +9,14 @@ use std::time::Duration;
 
 use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::BuildProject;
+use bko_farm_core::health::DaemonState;
 use bko_farm_core::settings::Settings;
+use bko_farm_core::status::{Facts, Report};
 use bko_farm_core::status_ops::{self, Operation, Outcome};
+use bko_farm_core::validate::validate;
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
+use jiff::Timestamp;
 use kube::api::Patch;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
@@ -20,6 +24,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::caches::Caches;
+use super::provisioner::endpoint;
 use super::requests::{describe, passes, patch_params, post_params};
 
 /// Why an operation did not take effect.
@@ -148,13 +153,21 @@ impl Writer {
                 known = None;
                 continue;
             }
+            if project.status.is_none() {
+                report_first_start(&mut next, &self.settings, now);
+            }
             if next.status == project.status {
                 return answer_each(batch, &outcomes);
             }
             match self.view.learn(self.api.replace_status(key, &post_params(), &next)).await {
                 Ok(written) => {
+                    // Until then, the patch would compete with the requests that start the daemon.
+                    let ends_a_build = batch.iter().any(|e| matches!(e.operation, Operation::End { .. }));
                     answer_each(batch, &outcomes);
-                    return self.stop_tracking(key, &written).await;
+                    if ends_a_build {
+                        self.stop_tracking(key, &written).await;
+                    }
+                    return;
                 }
                 Err(kube::Error::Api(status)) if status.is_conflict() => {}
                 Err(kube::Error::Api(status)) if status.is_not_found() => {
@@ -181,7 +194,11 @@ impl Writer {
         let version = &project.metadata.resource_version;
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, "managedFields": [{}]}}));
         if let Err(error) = self.view.learn(self.api.patch(key, &patch_params(), &patch)).await {
-            tracing::debug!(project.key = key, error = describe(&error), "managedFields stay until the next write");
+            tracing::debug!(
+                project.key = key,
+                error = describe(&error),
+                "managedFields stay until the next build ends"
+            );
         }
     }
 
@@ -209,6 +226,17 @@ impl Writer {
             }
         }
     }
+}
+
+/// Adds to a first status with a build what the leader is about to report, which then costs no write. The leader
+/// corrects it if the daemon has to queue or is refused.
+fn report_first_start(project: &mut BuildProject, settings: &Settings, now: Timestamp) {
+    let is_due = project.status.as_ref().is_some_and(|status| status.phase.is_none() && !status.inflight.is_empty());
+    let Some(key) = validate(project).ok().filter(|_| is_due).map(|valid| valid.key) else { return };
+    let daemon = DaemonState::Starting(String::new());
+    let facts = Facts { replicas: 1, daemon: &daemon, roll_held: false, base: None, volume: None };
+    let report = Report::new(facts, endpoint(&key, settings), project.metadata.generation.unwrap_or(0));
+    status_ops::apply(project, &Operation::Report(Box::new(report)), settings, now);
 }
 
 fn misses(operation: &Operation, outcome: Outcome) -> bool {
@@ -244,4 +272,45 @@ async fn wait(batch: Vec<QueuedOperation>, error: &kube::Error, backoff: &mut Ba
     let (late, left): (Vec<_>, Vec<_>) = batch.into_iter().partition(|entry| entry.deadline <= now);
     answer_all(late, &Err(WriteError::Unavailable(describe(error))));
     left
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_farm_core::api::Phase;
+
+    use super::*;
+    use crate::fixture::project;
+
+    const KEY: &str = "p41bd34a2227aca39";
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(1_800_000_000 + second).unwrap()
+    }
+
+    fn report(replicas: i32, settings: &Settings) -> Operation {
+        let daemon = DaemonState::Starting("waiting for the pod".into());
+        let facts = Facts { replicas, daemon: &daemon, roll_held: false, base: None, volume: None };
+        Operation::Report(Box::new(Report::new(facts, endpoint(&KEY.parse().unwrap(), settings), 0)))
+    }
+
+    #[test]
+    fn the_leaders_first_report_adds_nothing_to_the_status_of_a_first_build() {
+        let (mut new, settings) = (project(KEY, &[0], Some(0)), Settings::default());
+        report_first_start(&mut new, &settings, at(0));
+        let first = new.status.clone();
+        assert_eq!(new.status_or_default().phase, Some(Phase::Scaling));
+        status_ops::apply(&mut new, &report(1, &settings), &settings, at(2));
+        assert_eq!(new.status, first);
+    }
+
+    #[test]
+    fn no_start_is_reported_without_a_build_or_a_valid_key_or_over_a_report() {
+        let (mut reported, settings) = (project(KEY, &[0], Some(0)), Settings::default());
+        status_ops::apply(&mut reported, &report(0, &settings), &settings, at(0));
+        for mut new in [project(KEY, &[], Some(0)), project("No Key", &[0], Some(0)), reported] {
+            let before = new.status.clone();
+            report_first_start(&mut new, &settings, at(0));
+            assert_eq!(new.status, before);
+        }
+    }
 }

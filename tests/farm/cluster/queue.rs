@@ -25,7 +25,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
 use crate::routes::{farm, until_metric};
-use crate::waiting::{until_object, until_true};
+use crate::waiting::{until_object, until_some, until_true};
 
 const CAP: usize = 4;
 const MATRICES: usize = 3;
@@ -100,7 +100,7 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
     until_object(leases, bko_farm_core::names::LEASE, "taken", |lease| lease.is_some()).await?;
     let servers = Arc::new([leader, start("--route-wait=10m").await?, start("--route-wait=3s").await?]);
     let sets = Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
-    let started = first(sets, keys, |set| set.spec.as_ref().unwrap().replicas == Some(1)).await?;
+    let started = first(sets.clone(), keys, |set| set.spec.as_ref().unwrap().replicas == Some(1)).await?;
     let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
     let ready = first(pods, keys, |pod| lifecycle::ready_for(pod, Timestamp::now()).is_some()).await?;
 
@@ -109,14 +109,20 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
     let repo = |n: usize| if n + 1 == keys { REPO.to_owned() } else { format!("acme/matrix{}", n % MATRICES) };
     let body = |n: usize| json!({"repo": repo(n), "name": format!("job{n}"), "arch": "amd64"});
     let key = |n: usize| Project::new(&repo(n), &format!("job{n}"), "", "amd64", false).unwrap().key().to_string();
+    let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
     let (mut clients, mut order) = (JoinSet::new(), Vec::new());
     for wave in (0..keys).step_by(MATRICES) {
         for n in wave..wave + MATRICES {
             clients.spawn(route(servers.clone(), n + wave / MATRICES, body(n)));
         }
         for n in wave..wave + MATRICES {
-            let seen = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Scaling);
-            order.push((queue::ticket(&server::until(&cluster, &farm.namespace, &key(n), "wanted", seen).await?), n));
+            let key = key(n);
+            let seen = until_some("the leader queues or starts the daemon", async || {
+                let ticket = projects.get_opt(&key).await?.as_ref().and_then(queue::ticket);
+                let is_seen = ticket.is_some() || sets.get_opt(&format!("buildkitd-{key}")).await?.is_some();
+                Ok(is_seen.then_some(ticket))
+            });
+            order.push((seen.await?, n));
         }
     }
     slots_have_lasted(held)?;

@@ -91,6 +91,10 @@ pub(crate) async fn a_cold_route_is_answered_when_its_pod_is_ready(cluster: Arc<
     let is_wake = |w: &&Write| w.namespace == farm.namespace && w.resource == "statefulsets" && w.verb == "update";
     // A stall of the machine may keep one first build away for too long.
     ensure!(writes.iter().filter(is_wake).count() <= 1, "daemons were made at zero, and then woken: {writes:?}");
+    let own = || writes.iter().filter(|w| w.namespace == farm.namespace && w.status == 200);
+    ensure!(!own().any(|w| w.resource == "buildprojects" && w.verb == "patch"), "{writes:?}");
+    // The entry and `Warm` for each project, and room for that stall.
+    ensure!(own().filter(|w| w.resource == "buildprojects/status").count() <= 22, "{writes:?}");
     Ok(())
 }
 
@@ -407,8 +411,13 @@ pub(crate) async fn the_controller_owns_what_it_makes(cluster: Arc<Cluster>) -> 
     let owner = set.metadata.owner_references.context("no owner")?;
     ensure!(owner.len() == 1 && owner[0].kind == "BuildProject" && owner[0].controller == Some(true), "{owner:?}");
     // The fields of a project are tracked only once somebody else has a share in it.
-    server::until(&cluster, &farm.namespace, KEY, "untracked", |p| p.managed_fields().is_empty()).await?;
     let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+    // The patch at the end of a build may lose against another write, and is then left to the next build.
+    until_true("the project is untracked", async || {
+        server.complete(&server.route(REPO).await?).await?;
+        Ok(projects.get(KEY).await?.managed_fields().is_empty())
+    })
+    .await?;
     let labelled = json!({
         "apiVersion": BuildProject::api_version(&()), "kind": "BuildProject",
         "metadata": {"name": KEY, "labels": {"team": "shop"}},

@@ -310,7 +310,7 @@ async fn reconcile(project: &BuildProject, ctx: &Controller) -> Result<Option<Du
     };
     let (base, fault) = ctx.view.base();
     let observed = ctx.view.observe(&valid);
-    if let Some(left) = ctx.awaits_first_build(&valid, &observed) {
+    if let Some(left) = ctx.awaits_first_build(&valid, &observed).or_else(|| ctx.awaits_watches(&valid, &observed)) {
         return Ok(Some(left));
     }
     let made = build::with_claim(&ctx.settings, observed.set.as_ref().map(|set| set.has_claim()));

@@ -13,6 +13,7 @@ use bko_farm_core::validate::Valid;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
+use super::dedup::Object;
 use super::requests::{delete_params, exists, is_conflict, is_missing, post_params};
 use super::scale::Scaled;
 use super::{Controller, ReconcileError, STATUS_BUDGET};
@@ -31,6 +32,16 @@ impl Controller {
         }
         let waited = self.memory().quiet(valid.key.as_str(), false, now);
         FIRST_BUILD.checked_sub(waited).filter(|left| !left.is_zero())
+    }
+
+    /// How much longer a pass waits for the watches to show what an earlier one has created. It would only send the
+    /// same request again, and the watch's event brings the next pass.
+    pub(super) fn awaits_watches(&self, valid: &Valid<'_>, observed: &Observed<'_>) -> Option<Duration> {
+        let is_seen = |object: Object| match object {
+            Object::Service => observed.service.is_some(),
+            Object::StatefulSet => observed.set.is_some(),
+        };
+        self.memory().unseen_for(valid.key.as_str(), is_seen, self.settings.clock.now())
     }
 
     /// Makes the cluster match. Returns where that has left the StatefulSet;
@@ -129,6 +140,7 @@ impl Controller {
         let is_new = created.is_ok();
         exists(created).map_err(Self::error("create", format!("StatefulSet {name}")))?;
         if is_new {
+            self.memory().created(valid.key.as_str(), Object::StatefulSet, self.settings.clock.now());
             self.notifier.publish(valid.project, DaemonEvent::Created);
         }
         if let Some(epoch) = creation.opens {

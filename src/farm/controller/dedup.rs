@@ -21,7 +21,19 @@ pub(super) struct Dedup {
     held: HashSet<String>,
     /// What our own last write made of a disruption budget (there or not), and when.
     budgets: HashMap<String, (bool, Timestamp)>,
+    /// What we have created and no pass has seen yet, and when.
+    created: HashMap<String, Vec<(Object, Timestamp)>>,
 }
+
+/// An object of a daemon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Object {
+    Service,
+    StatefulSet,
+}
+
+/// How long passes wait for a watch to show what we have created. Somebody may have deleted it since.
+const OWN_CREATION: Duration = Duration::from_secs(1);
 
 /// How long our own write of a budget overrides the watch. If a watch lags longer, one extra
 /// request hardly matters.
@@ -86,12 +98,34 @@ impl Dedup {
         }
     }
 
+    /// Notes that our own request has created an object, which the watch shows later.
+    pub(super) fn created(&mut self, key: &str, object: Object, now: Timestamp) {
+        self.created.entry(key.to_owned()).or_default().push((object, now));
+    }
+
+    /// How much longer to wait for the watches to show what we have created.
+    pub(super) fn unseen_for(
+        &mut self,
+        key: &str,
+        is_seen: impl Fn(Object) -> bool,
+        now: Timestamp,
+    ) -> Option<Duration> {
+        let created = self.created.get_mut(key)?;
+        created.retain(|(object, at)| !is_seen(*object) && age(*at, now) < OWN_CREATION);
+        let left = created.last().map(|(_, at)| OWN_CREATION.saturating_sub(age(*at, now)));
+        if left.is_none() {
+            self.created.remove(key);
+        }
+        left
+    }
+
     /// Forgets a project; returns how many rolls are still held.
     pub(super) fn forget(&mut self, key: &str) -> usize {
         self.quiet.remove(key);
         self.told.remove(key);
         self.lost.remove(key);
         self.budgets.remove(key);
+        self.created.remove(key);
         self.hold(key, false)
     }
 }
@@ -152,5 +186,21 @@ mod tests {
         memory.wrote_budget("p1", false, at(5));
         assert!(!memory.budget("p1", true, at(6)), "deleted, and still shown");
         assert!(memory.budget("p1", true, at(36)), "a watch is believed in the end");
+    }
+
+    #[test]
+    fn a_created_object_is_awaited_until_it_was_seen_and_for_a_second_at_most() {
+        let at = |ms| Timestamp::from_millisecond(ms).unwrap();
+        let mut memory = Dedup::default();
+        memory.created("p1", Object::Service, at(0));
+        memory.created("p1", Object::StatefulSet, at(100));
+        assert_eq!(memory.unseen_for("p2", |_| false, at(200)), None, "another project's");
+        let left = memory.unseen_for("p1", |object| object == Object::Service, at(200));
+        assert_eq!(left, Some(Duration::from_millis(900)));
+        assert_eq!(memory.unseen_for("p1", |_| true, at(300)), None);
+        assert_eq!(memory.unseen_for("p1", |_| false, at(400)), None, "somebody has deleted them since");
+        memory.created("p1", Object::Service, at(400));
+        assert_eq!(memory.unseen_for("p1", |_| false, at(1400)), None, "a watch is believed in the end");
+        assert!(memory.created.is_empty());
     }
 }

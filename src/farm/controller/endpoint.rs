@@ -14,6 +14,7 @@ use kube::api::{ListParams, Patch};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::dedup::Object;
 use super::requests::{exists, patch_params, post_params};
 use super::{Controller, ReconcileError};
 
@@ -47,6 +48,9 @@ impl Controller {
         match step {
             ServiceStep::Create => {
                 let created = self.services.create(&post_params(), desired).await;
+                if created.is_ok() {
+                    self.memory().created(key.as_str(), Object::Service, self.settings.clock.now());
+                }
                 exists(created).map_err(Self::error("create", format!("Service {name}")))
             }
             ServiceStep::DropLoadBalancer => self.patch_service(&name, json!({"spec": {"type": "ClusterIP"}})).await,

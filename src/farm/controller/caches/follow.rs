@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::DAEMON_SELECTOR;
 use bko_farm_core::build::config::Base;
-use bko_farm_core::cached::Metadata;
+use bko_farm_core::cached::{Cached, CachedSet, Metadata};
 use bko_farm_core::event_hints::{self, EventHint};
 use bko_farm_core::volume::key_of_claim;
 use bko_runtime::lock;
@@ -184,27 +184,39 @@ impl Caches {
     pub(super) fn follow_daemons(self: &Arc<Self>, client: &Client, shutdown: &CancellationToken) {
         let namespace = &self.namespace;
         let labelled = |page| watcher::Config::default().labels(DAEMON_SELECTOR).page_size(page);
-        self.follow(Watch::start::<StatefulSet>(client, namespace, labelled(SHORT_PAGE)), |view| &view.sets, shutdown);
-        self.follow(Watch::start::<Service>(client, namespace, labelled(PAGE)), |view| &view.services, shutdown);
-        self.follow(Watch::start::<Pod>(client, namespace, labelled(SHORT_PAGE)), |view| &view.pods, shutdown);
-        self.follow(
-            Watch::start::<PodDisruptionBudget>(client, namespace, labelled(PAGE)),
-            |view| &view.budgets,
-            shutdown,
-        );
+        let sets = Watch::start::<StatefulSet>(client, namespace, labelled(SHORT_PAGE));
+        self.follow(sets, |view| &view.sets, is_news_of_set, shutdown);
+        let services = Watch::start::<Service>(client, namespace, labelled(PAGE));
+        self.follow(services, |view| &view.services, differs, shutdown);
+        let pods = Watch::start::<Pod>(client, namespace, labelled(SHORT_PAGE));
+        self.follow(pods, |view| &view.pods, differs, shutdown);
+        let budgets = Watch::start::<PodDisruptionBudget>(client, namespace, labelled(PAGE));
+        self.follow(budgets, |view| &view.budgets, differs, shutdown);
         // The claim of an adopted cache may lack our labels.
         let all = watcher::Config::default().page_size(PAGE);
-        self.follow(Watch::start::<PersistentVolumeClaim>(client, namespace, all), |view| &view.claims, shutdown);
+        let claims = Watch::start::<PersistentVolumeClaim>(client, namespace, all);
+        // A claim is patched with its cached version, so even a new version is news.
+        self.follow(claims, |view| &view.claims, |_, _| true, shutdown);
     }
 
-    fn follow<T>(self: &Arc<Self>, mut watch: Watch<T>, store: fn(&Self) -> &Store<T>, shutdown: &CancellationToken)
-    where
+    fn follow<T>(
+        self: &Arc<Self>,
+        mut watch: Watch<T>,
+        store: fn(&Self) -> &Store<T>,
+        is_news: fn(&T, &T) -> bool,
+        shutdown: &CancellationToken,
+    ) where
         T: AsRef<Metadata> + Send + Sync + 'static,
     {
         let (view, shutdown) = (self.clone(), shutdown.clone());
         tokio::spawn(async move {
             while let Some(event) = next(&mut watch.events, &watch.kind, &shutdown).await {
-                for object in store(&view).apply(event).into_iter().filter_map(|(old, new)| new.or(old)) {
+                for change in store(&view).apply(event) {
+                    let object = match change {
+                        (Some(old), Some(new)) if !is_news(&old, &new) => continue,
+                        (_, Some(object)) | (Some(object), None) => object,
+                        (None, None) => continue,
+                    };
                     let Metadata { labels, name, .. } = T::as_ref(&object);
                     if let Some(key) = labels.project_key.as_deref().or_else(|| key_of_claim(name)) {
                         view.notify(key);
@@ -213,6 +225,21 @@ impl Caches {
             }
         });
     }
+}
+
+/// Whether anything that is cached has changed, apart from the version.
+fn differs<Spec, Status>(old: &Cached<Spec, Status>, new: &Cached<Spec, Status>) -> bool
+where
+    Spec: Default + PartialEq,
+    Status: Default + PartialEq,
+{
+    let unversioned = |metadata: &Metadata| Metadata { resource_version: None, ..metadata.clone() };
+    old.spec != new.spec || old.status != new.status || unversioned(&old.metadata) != unversioned(&new.metadata)
+}
+
+/// At zero, a pass asks the API server whether the pod is gone, which the cached fields do not show.
+fn is_news_of_set(old: &CachedSet, new: &CachedSet) -> bool {
+    !new.asks_for_pod() || differs(old, new)
 }
 
 /// The next event of a watch; failures are logged and waited out.
@@ -235,5 +262,29 @@ pub(crate) async fn next<K>(
                 "watch failed, trying again"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn set(version: &str, replicas: i32, status: &Value) -> CachedSet {
+        let set = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": replicas}, "status": status});
+        bko_base::json::from_value(&set).unwrap()
+    }
+
+    #[test]
+    fn a_change_of_fields_that_are_not_cached_is_news_only_at_zero() {
+        let (none, one) = (json!({"replicas": 0}), json!({"replicas": 1}));
+        assert!(!is_news_of_set(&set("1", 1, &none), &set("2", 1, &one)));
+        assert!(is_news_of_set(&set("1", 0, &one), &set("2", 0, &none)), "a snapshot waits for this");
+        assert!(is_news_of_set(&set("1", 0, &none), &set("2", 1, &none)));
+        assert!(is_news_of_set(&set("1", 1, &one), &set("2", 1, &json!({"readyReplicas": 1}))));
+        let mut deleted = set("2", 1, &one);
+        deleted.metadata.deletion_timestamp = Some(jiff::Timestamp::UNIX_EPOCH);
+        assert!(is_news_of_set(&set("1", 1, &one), &deleted));
     }
 }

@@ -1,4 +1,5 @@
-//! From a command to the first answer of the new release on a real node, beside a bare rollout of the same pod.
+//! From a command to the first answer of the new release on a real node, beside a bare rollout of the same pod. And
+//! the first request to a sleeping app, beside the start of a bare pod.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
@@ -18,24 +19,25 @@ mod report;
 #[allow(dead_code, reason = "the tests use the rest")]
 mod world;
 
+use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_core::project;
-use bko_testkit::{Node, eventually, in_time, load_balancer};
+use bko_apps_core::{edge, project};
+use bko_testkit::{Node, await_condition, eventually, in_time, load_balancer};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::Api;
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use forge::Forge;
 use internet::DOMAIN;
 use report::Table;
-use world::{HOME, World, items, name, write};
+use world::{HOME, World, items, name, text, write};
 
 /// The `web` of `examples/hello-web`.
 const PLAIN: &str = "plain";
@@ -43,11 +45,18 @@ const PLAIN: &str = "plain";
 const MIGRATING: &str = "migrating";
 /// As [`PLAIN`], and it follows a repository of Gitea.
 const CONNECTED: &str = "connected";
+/// As [`PLAIN`], and it sleeps after ten seconds without a request.
+const SLEEPY: &str = "sleepy";
 /// The Deployment and the Service that are made by hand, in the project of [`PLAIN`].
 const BARE: &str = "bare";
 
+const ROUNDS: usize = 5;
+/// Each page of these apps has it.
+const ANY_PAGE: &str = "greeting:";
 const DEPLOY: &str = "bko-install app deploy";
 const PUSH: &str = "git push https://admin:$SHPYRD_TOKEN@${SHPYRD_URL#*//}/git/plain.git main";
+/// The annotation of a route's Service that says whether Traefik keeps its connections.
+const TRANSPORT: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
 /// Between two requests for the page.
 const PAUSE: Duration = Duration::from_millis(25);
 
@@ -87,6 +96,9 @@ async fn create(world: &World, forge: &Forge<'_>, app: &str) -> Result<()> {
     if app == MIGRATING {
         processes["release"] = json!({"size": "tiny"});
         procfile.push_str("release: exec sh release.sh\n");
+    }
+    if app == SLEEPY {
+        processes["web"]["sleep"] = json!({"after": "10s"});
     }
     write(&format!("{app}/shpyrd.yaml"), json!({"name": app, "processes": processes}).to_string())?;
     write(&format!("{app}/Procfile"), procfile)?;
@@ -219,15 +231,12 @@ async fn set_up(world: &World) -> Result<Forge<'_>> {
     Ok(forge)
 }
 
-async fn measure(world: &World) -> Result<()> {
-    let _forge = Box::pin(set_up(world)).await?;
-    let (rounds, mut done) = (u32::try_from(report::rounds(5))?, [0_u32; SIDES.len()]);
-    let step = Duration::from_secs(1) / rounds;
+async fn releases(world: &World, table: &mut Table) -> Result<()> {
+    let mut done = [0_usize; SIDES.len()];
     let one = async |side: usize| {
         let mark = format!("side-{side}-round-{}-end", done[side]);
         settle(world).await?;
-        // The kubelet looks at containers once a second. Each side begins at moments all over that second.
-        sleep(step * (done[side] % rounds)).await;
+        sleep(report::offset(done[side], ROUNDS)).await;
         done[side] += 1;
         match SIDES[side] {
             Side::Bare => bare(world, &mark, None).await,
@@ -236,9 +245,9 @@ async fn measure(world: &World) -> Result<()> {
             Side::Commit(app, script) => commit(world, app, &mark, script).await,
         }
     };
-    let (mut table, rollout) = (Table::new("rollouts"), "a bare rollout");
+    let rollout = "a bare rollout";
     table
-        .compare(5, one, |table, [bare, deploy, after_job, migrating, config, pushed, connected]| {
+        .compare(ROUNDS, one, |table, [bare, deploy, after_job, migrating, config, pushed, connected]| {
             table.row("a warm `app deploy`", "s", deploy, rollout, bare)?;
             let with_command = "a warm `app deploy` with a release command";
             table.row(with_command, "s", migrating, rollout, bare)?;
@@ -248,6 +257,100 @@ async fn measure(world: &World) -> Result<()> {
             table.row("`git push` to a connected repository of Gitea", "s", connected, "`app deploy`", deploy)
         })
         .await?;
+    Ok(())
+}
+
+/// Waits until [`SLEEPY`] is as after a long sleep: its pod has gone, and its route keeps connections again.
+async fn asleep(world: &World) -> Result<()> {
+    let (namespace, route) = (edge::NAMESPACE, edge::route_name(SLEEPY));
+    eventually("the app sleeps", async || {
+        let ingress =
+            world.get(&format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses/{route}")).await?;
+        let state = text(&ingress["metadata"]["annotations"][edge::annotation::SLEEP]);
+        ensure!(state == edge::SleepState::Asleep.as_str(), "its state is {state:?}");
+        ensure!(world.pods(SLEEPY, "web").await?.is_empty(), "it has a pod");
+        Ok(())
+    })
+    .await?;
+    // The route changes its transport while the pod ends.
+    settle(world).await?;
+    eventually("its route is steady", async || {
+        let service = world.get(&format!("/api/v1/namespaces/{namespace}/services/{route}")).await?;
+        let transport = text(&service["metadata"]["annotations"][TRANSPORT]);
+        ensure!(transport == edge::provided::KEPT, "its transport is {transport:?}");
+        Ok(())
+    })
+    .await?;
+    settle(world).await
+}
+
+/// A client without a connection, which waits for an app to wake.
+fn patient_visitor(world: &World) -> Result<reqwest::Client> {
+    Ok(world.internet.visitor()?.timeout(Duration::from_secs(60)).build()?)
+}
+
+/// Sends one request only, since a second would hide that the first has failed.
+async fn ask_once(client: &reqwest::Client, url: &str) -> Result<()> {
+    let answer = client.get(url).send().await?;
+    let status = answer.status();
+    let page = answer.text().await?;
+    ensure!(status == 200 && page.contains(ANY_PAGE), "{url} answers {status}: {page}");
+    Ok(())
+}
+
+/// The seconds from the creation of a copy of the pod of [`SLEEPY`] to its answer. It has the same probes, and no
+/// Deployment, Service or edge.
+async fn bare_pod(world: &World, client: &reqwest::Client, name: &str) -> Result<f64> {
+    let namespace = project::namespace(SLEEPY);
+    let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments/{}", project::workload(SLEEPY, "web"));
+    let spec = world.get(&path).await?["spec"]["template"]["spec"].take();
+    let port = u16::try_from(spec["containers"][0]["ports"][0]["containerPort"].as_u64().context("no port")?)?;
+    let copy: Pod = serde_json::from_value(json!({"metadata": {"name": name, "labels": {BARE: "web"}}, "spec": spec}))?;
+    let pods = Api::<Pod>::namespaced(world.node.client(), &namespace);
+    let is_ready = |pod: Option<&Pod>| {
+        let conditions = pod.and_then(|pod| pod.status.as_ref()?.conditions.as_ref());
+        conditions.is_some_and(|all| all.iter().any(|one| one.type_ == "Ready" && one.status == "True"))
+    };
+    let begun = Instant::now();
+    pods.create(&PostParams::default(), &copy).await?;
+    let pod = in_time("the bare pod is ready", await_condition(pods.clone(), name, is_ready)).await??;
+    let address = pod.and_then(|pod| pod.status?.pod_ip).context("the bare pod has no address")?;
+    ask_once(client, &format!("http://{}", SocketAddr::new(address.parse()?, port))).await?;
+    let took = begun.elapsed().as_secs_f64();
+    pods.delete(name, &DeleteParams::default()).await?;
+    Ok(took)
+}
+
+/// The app is made only here, so that its sleeping disturbs no other row.
+async fn wakes(world: &World, forge: &Forge<'_>, table: &mut Table) -> Result<()> {
+    let url = format!("https://{SLEEPY}.{DOMAIN}");
+    world.stage("an app that sleeps", create(world, forge, SLEEPY)).await?;
+    // Its certificate may come later than its release.
+    until_answer(world, &url, ANY_PAGE, std::future::ready(anyhow::Ok(()))).await?;
+    let mut done = [0_usize; 2];
+    let one = async |side: usize| {
+        let client = patient_visitor(world)?;
+        asleep(world).await?;
+        sleep(report::offset(done[side], ROUNDS)).await;
+        done[side] += 1;
+        if side == 1 {
+            let pod = format!("{BARE}-{}", done[side]);
+            return bare_pod(world, &client, &pod).await;
+        }
+        let begun = Instant::now();
+        ask_once(&client, &url).await.map(|()| begun.elapsed().as_secs_f64())
+    };
+    let (work, floor) = ("the first request to a sleeping app", "a bare pod's start");
+    table.compare(ROUNDS, one, |table, [woken, pod]| table.row(work, "s", woken, floor, pod)).await?;
+    let latest = world.app(SLEEPY).await?["status"]["latestRelease"].take();
+    ensure!(latest == 1, "the app has release {latest} after its wakes");
+    Ok(())
+}
+
+async fn measure(world: &World) -> Result<()> {
+    let (forge, mut table) = (Box::pin(set_up(world)).await?, Table::new("rollouts"));
+    Box::pin(releases(world, &mut table)).await?;
+    Box::pin(wakes(world, &forge, &mut table)).await?;
     table.print();
     Ok(())
 }

@@ -21,10 +21,12 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use bko_testkit::Node;
 use serde_json::{Map, Value, json};
+use tokio::time::sleep;
 
 use report::Table;
 use world::{CLIENTS, World, items, name, write};
 
+const ROUNDS: usize = 5;
 const SERVICES: [&str; 5] = ["web", "api", "search", "queue", "mailer"];
 /// The kinds that the pods need, in the order in which they are applied.
 const KINDS: &str = "serviceaccounts,secrets,networkpolicies,services,deployments";
@@ -93,10 +95,12 @@ async fn measure(world: &World) -> Result<()> {
     let objects = objects_of(world, "model").await?;
     destroy(world, "model").await?;
 
-    let mut turns = 0;
+    let mut done = [0_usize; 2];
     let side = async |side: usize| {
-        turns += 1;
-        let name = format!("turn{turns}");
+        // A pod has just gone at one of the kubelet's looks.
+        sleep(report::offset(done[side], ROUNDS)).await;
+        done[side] += 1;
+        let name = format!("turn{}", done[0] + done[1]);
         if side == 1 {
             return apply(world, &name, &objects).await;
         }
@@ -105,7 +109,7 @@ async fn measure(world: &World) -> Result<()> {
     };
     let mut table = Table::new("stacks");
     let (work, floor) = ("the first deploy of five services", "`kubectl apply` of the same objects");
-    table.compare(5, side, |table, [ours, theirs]| table.row(work, "s", ours, floor, theirs)).await?;
+    table.compare(ROUNDS, side, |table, [ours, theirs]| table.row(work, "s", ours, floor, theirs)).await?;
     table.print();
     Ok(())
 }

@@ -33,6 +33,13 @@ pub(crate) fn divisor() -> u64 {
     asked.filter(|divisor| *divisor > 0).unwrap_or(1)
 }
 
+/// The kubelet looks at containers once a second. A side that has had so many turns waits this long before its next
+/// one, so that its `usual` rounds begin at moments all over that second.
+pub(crate) fn offset(turns: usize, usual: usize) -> Duration {
+    let rounds = rounds(usual);
+    Duration::from_secs_f64((turns % rounds) as f64 / rounds as f64)
+}
+
 /// Measures each of `N` sides once in each round, and returns the results of each side.
 ///
 /// It adds no rounds, so it is for warming up and for a baseline. Rows come from [`Table::compare`].

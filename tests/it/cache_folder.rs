@@ -1,10 +1,10 @@
-//! The init container of a daemon's pod, run by a real shell on folders as the kubelet leaves them.
+//! The preparation of a daemon's cache, run by a real shell on folders as the kubelet leaves them.
 #![allow(clippy::unwrap_used, reason = "helpers of tests, outside of #[test] functions")]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Output, Stdio};
 
 use bko_farm_core::cache_folder::{Owners, Preparation};
 use tempfile::TempDir;
@@ -26,6 +26,13 @@ impl Volume {
 
     fn path(&self, name: &str) -> PathBuf {
         self.0.path().join("volume").join(name)
+    }
+
+    /// Puts a script on the path.
+    fn install(&self, name: &str, script: &str) {
+        // Written by a child, since another thread's fork could keep the file open and make it busy.
+        let write = ["-c", r#"echo "$1" >"$0" && chmod +x "$0""#, name, script];
+        assert!(Command::new("sh").args(write).current_dir(self.0.path()).status().unwrap().success());
     }
 
     /// As BuildKit does.
@@ -148,6 +155,44 @@ fn the_report_tells_of_the_volume_and_of_the_key_but_not_the_key() {
     assert_eq!(Volume::new(0o777).prepare(Owners::Root), "no-bucket-key\n");
 }
 
+/// Runs a daemon's container, and returns its process id too. The daemon prints its own id, its arguments, and what it
+/// finds on the volume.
+fn start_daemon(volume: &Volume, root: Option<&str>) -> (u32, Output) {
+    volume.install("buildkitd", "#!/bin/sh\nfor word in $$ \"$@\"; do echo \"$word\"; done; ls volume");
+    let (path, snapshotters) = (volume.path("").display().to_string(), ["overlayfs", "fuse-overlayfs"]);
+    let preparation = Preparation { volume: &path, root, owners: Owners::Rootless, snapshotters: &snapshotters };
+    let words = preparation.command_of_daemon();
+    assert!(words.iter().all(|word| !word.contains("$$") && !word.contains("$(")), "the kubelet would expand it");
+    let mut command = Command::new("env");
+    command.args(words).args(["--addr", "a b"]).current_dir(volume.0.path());
+    command.env_clear().env("PATH", format!("{}:/usr/bin:/bin", volume.0.path().display()));
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    (child.id(), child.wait_with_output().unwrap())
+}
+
+#[test]
+#[ignore = "needs grep; run make test"]
+fn a_daemons_container_prepares_its_cache_and_then_becomes_the_daemon() {
+    let volume = Volume::new(0o2775);
+    volume.fill();
+    let (id, output) = start_daemon(&volume, None);
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let (first, of_daemon) = printed.split_once('\n').unwrap();
+    assert!(first.starts_with("discarding the cache"), "{printed}");
+    assert_eq!(of_daemon, format!("{id}\n--addr\na b\nlost+found\nrunc-fuse-overlayfs\nrunc-overlayfs\n"));
+    assert!(!volume.is_filled() && !volume.has_setgid("runc-overlayfs"));
+}
+
+#[test]
+fn no_daemon_starts_on_a_cache_that_could_not_be_prepared() {
+    let volume = Volume::new(0o755);
+    volume.fill();
+    let (_, output) = start_daemon(&volume, volume.path("cache.db/below").to_str());
+    assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("mkdir"), "{output:?}");
+}
+
 const FORK: &str = "forkp0123456789abcdef";
 
 impl Volume {
@@ -165,10 +210,7 @@ impl Volume {
 
     /// Puts a `grep` on the path that finds nothing unless the condition holds.
     fn let_grep_match_only_if(&self, condition: &str) {
-        let script = format!("#!/bin/sh\n{condition} || exit 1\nexec /bin/busybox grep \"$@\"");
-        // Written by a child, since another thread's fork could keep the file open and make it busy.
-        let write = ["-c", r#"echo "$0" >grep && chmod +x grep"#, &script];
-        assert!(Command::new("sh").args(write).current_dir(self.0.path()).status().unwrap().success());
+        self.install("grep", &format!("#!/bin/sh\n{condition} || exit 1\nexec /bin/busybox grep \"$@\""));
     }
 
     fn prepare_copy(&self, key: &str) {

@@ -154,7 +154,7 @@ fn without_a_companion_the_daemon_is_asked_itself() {
     let project = project(CANONICAL);
     let resources = build(&validate(&project).unwrap(), &Settings::default(), &Base::default(), None);
     let pod = resources.stateful_set.spec.unwrap().template.spec.unwrap();
-    assert_eq!(pod.init_containers.iter().flatten().map(|c| &c.name).collect::<Vec<_>>(), ["prepare-cache"]);
+    assert_eq!(pod.init_containers, None);
     let daemon = &pod.containers[0];
     assert!(daemon.lifecycle.is_none() && daemon.liveness_probe.as_ref().unwrap().exec.is_some());
     assert!(!serde_yaml::to_string(&pod).unwrap().contains("companion"));
@@ -231,7 +231,7 @@ fn a_disruption_budget_selects_its_daemon_by_one_label() {
 #[test]
 fn every_unconfined_container_says_so_in_the_annotation_of_kubernetes_1_29_too() {
     let annotation = |name: &str| format!("container.apparmor.security.beta.kubernetes.io/{name}: unconfined");
-    let rootless = render(CANONICAL);
+    let rootless = render(FORK);
     assert!(rootless.contains(&annotation("buildkitd")) && rootless.contains(&annotation("prepare-cache")));
     assert_eq!(rootless.matches("appArmorProfile").count(), 2);
     assert!(!render(&CANONICAL.replace("arch: amd64", "arch: amd64, securityProfile: userns")).contains("apparmor"));

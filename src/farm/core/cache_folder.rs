@@ -1,4 +1,4 @@
-//! Makes a cache's volume fit for its daemon before that starts, in an init container.
+//! Makes a cache's volume fit for its daemon before that starts, in an init container or in the daemon's own.
 //!
 //! In: where the cache is, and who will own its files. Out: the container's command, and what it found. No IO.
 //!
@@ -17,6 +17,10 @@ use crate::key::ProjectKey;
 
 /// Name of the init container.
 pub const CONTAINER: &str = "prepare-cache";
+
+/// Annotation of a pod without that container. It names the one that prepares the cache, and leaves no report.
+#[doc(hidden)]
+pub const PREPARED_BY: &str = "buildkit-operator.socialgouv.github.io/prepared-by";
 
 /// Where the kubelet reads a container's last words.
 const TERMINATION_LOG: &str = "/dev/termination-log";
@@ -46,7 +50,7 @@ pub struct Preparation<'a> {
 }
 
 impl Preparation<'_> {
-    /// The command of the container.
+    /// The command of the init container.
     pub fn command(&self) -> Vec<String> {
         self.command_after("")
     }
@@ -56,14 +60,27 @@ impl Preparation<'_> {
         self.command_after(&format!("copy={key}\n{}", include_str!("cache_folder/forget.sh")))
     }
 
+    /// That of a rootless daemon's container, in place of the image's entrypoint. The daemon's arguments follow it.
+    #[doc(hidden)]
+    pub fn command_of_daemon(&self) -> Vec<String> {
+        let (start, prepare) = (include_str!("cache_folder/start.sh"), include_str!("cache_folder/prepare.sh"));
+        let snapshotters = self.snapshotters.join(" ");
+        let words = ["sh", "-c", start, "buildkitd", prepare, self.volume, self.root_on_volume(), &snapshotters];
+        words.map(str::to_owned).to_vec()
+    }
+
+    fn root_on_volume(&self) -> &str {
+        let is_on_volume = |root: &&str| Path::new(root).starts_with(self.volume) && !root.contains("..");
+        self.root.filter(is_on_volume).unwrap_or(self.volume)
+    }
+
     fn command_after(&self, prologue: &str) -> Vec<String> {
         let (owners, as_daemon) = match self.owners {
             Owners::Rootless => ("rootless", "rootlesskit"),
             Owners::Userns => ("userns", "env"),
             Owners::Root => ("root", "env"),
         };
-        let is_on_volume = |root: &&str| Path::new(root).starts_with(self.volume) && !root.contains("..");
-        let root = self.root.filter(is_on_volume).unwrap_or(self.volume);
+        let root = self.root_on_volume();
         let script = [prologue, include_str!("cache_folder/prepare.sh")].concat();
         let words = ["sh", "-c", &script, CONTAINER, self.volume, root, owners, TERMINATION_LOG, as_daemon];
         words.iter().chain(self.snapshotters).map(|word| (*word).to_owned()).collect()

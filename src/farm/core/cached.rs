@@ -74,6 +74,8 @@ pub struct Annotations {
     pub certificates: Option<String>,
     #[serde(rename = "buildkit-operator.socialgouv.github.io/safeguards")]
     pub safeguards: Option<String>,
+    #[serde(rename = "buildkit-operator.socialgouv.github.io/prepared-by")]
+    pub prepared_by: Option<String>,
     /// The node for which a claim's volume was made.
     #[serde(rename = "volume.kubernetes.io/selected-node")]
     pub selected_node: Option<String>,

@@ -100,6 +100,10 @@ pub fn decide<'a>(
 /// Whether a pod was started with the bucket's credentials. A busy daemon keeps the environment that it began with.
 /// Where no Secret is named, daemons get theirs in a way that the farm cannot see.
 pub fn has_credentials(pod: &CachedPod, s3: &S3) -> bool {
+    // It was started before there was a bucket, and lacks the report that `ColdCache::for_pod` needs.
+    if pod.metadata.annotations.prepared_by.is_some() {
+        return false;
+    }
     let mut secrets = pod.spec.containers.iter().flat_map(|c| &c.env_from).filter_map(|from| from.secret_ref.as_ref());
     s3.creds_secret.is_empty()
         || (secrets.any(|secret| secret.name == s3.creds_secret) && !cache_folder::lacks_bucket_key(pod))
@@ -172,6 +176,14 @@ mod tests {
         let export = |key| decide(&key, None, Purpose::Build, &settings, Timestamp::UNIX_EPOCH).map(|found| found.1);
         let keys = [key.fork(), key.fork_of(7.try_into().unwrap()), key.clone_number(1), key];
         assert_eq!(keys.map(export), [None, None, None, Some(Export::Yes)]);
+    }
+
+    #[test]
+    fn a_pod_without_a_report_of_its_volume_gets_no_cold_cache() {
+        let s3 = settings().cold_cache.unwrap();
+        assert!(s3.creds_secret.is_empty() && has_credentials(&CachedPod::default(), &s3));
+        let pod = json!({"metadata": {"annotations": {cache_folder::PREPARED_BY: "buildkitd"}}});
+        assert!(!has_credentials(&bko_base::json::from_value(&pod).unwrap(), &s3));
     }
 
     #[test]

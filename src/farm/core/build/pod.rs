@@ -16,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::config::{self, Base};
-use super::profile::Confinement;
+use super::profile::{Confinement, is_stock};
 use super::room::{Room, quantity};
 use super::{UNTRUSTED, labels};
 use crate::api::Tier;
@@ -85,26 +85,32 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     // The companion starts first, and must not take the daemon's port.
     let keeps_history = settings.keeps_history && companion.is_some() && settings.port != FEED_PORT;
     let toml = config::buildkitd_toml(&if keeps_history { completed.with_history() } else { completed }, room);
+    let snapshotters = base.snapshotters();
     let told = companion::CompanionSettings {
         drain_seconds: drain_seconds(settings),
-        snapshotters: &base.snapshotters(),
+        snapshotters: &snapshotters,
         history: keeps_history.then(|| (project.key.as_str(), room.spool())),
         keep_free_percent: settings.keep_free_percent,
     };
     let confinement = Confinement::of(project, settings);
     let scheduling = &settings.scheduling;
-    let daemon = daemon(project, settings, confinement);
+    let (volume, owners) = (confinement.data_dir(), confinement.owners());
+    let preparation = Preparation { volume, root: base.root(), owners, snapshotters: &snapshotters };
+    let prepares_itself = prepares_itself(project, settings, confinement);
+    let mut daemon = daemon(project, settings, confinement);
+    daemon.command = prepares_itself.then(|| preparation.command_of_daemon());
+    let preparer = (!prepares_itself).then(|| prepare_cache(project, &daemon, confinement, preparation));
     // The sidecar comes first: it copies its executable for the daemon's hooks while the cache is prepared.
     let sidecar = companion.map(|image| companion::container(image, confinement, &told));
-    let init_containers = sidecar.into_iter().chain([prepare_cache(project, &daemon, confinement, base)]).collect();
+    let init_containers: Vec<_> = sidecar.into_iter().chain(preparer).collect();
     let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
-            annotations: Some(annotations(toml, settings, confinement)),
+            annotations: Some(annotations(toml, settings, confinement, prepares_itself)),
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            init_containers: Some(init_containers),
+            init_containers: (!init_containers.is_empty()).then_some(init_containers),
             containers: vec![daemon],
             volumes: Some(volumes(project, settings)),
             // Builds run untrusted code: nothing of the cluster is handed to the pod.
@@ -126,13 +132,34 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     template
 }
 
-fn annotations(toml: String, settings: &Settings, confinement: Confinement<'_>) -> BTreeMap<String, String> {
+/// Whether the daemon's container prepares its own cache, which saves the kubelet's round for an init container.
+fn prepares_itself(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>) -> bool {
+    // Servers choose the cold cache by the init container's report. A project's policy may change while its pod runs.
+    let needs_report = settings.cold_cache.is_some() && cold_cache::is_entitled(&project.key);
+    confinement == Confinement::Rootless && is_stock(&settings.daemon_image) && !inherits(project) && !needs_report
+}
+
+/// Whether the cache begins as a copy of another project's.
+fn inherits(project: &Valid<'_>) -> bool {
+    volume::is_copy(project.key.as_str()) && project.spec.restore_from_snapshot.is_some()
+}
+
+fn annotations(
+    toml: String,
+    settings: &Settings,
+    confinement: Confinement<'_>,
+    prepares_itself: bool,
+) -> BTreeMap<String, String> {
     let mut annotations = BTreeMap::from([(CONFIG_ANNOTATION.to_owned(), toml)]);
     if !settings.registry_ca.is_empty() {
         annotations.insert(REGISTRY_CA_ANNOTATION.to_owned(), settings.registry_ca.clone());
     }
+    if prepares_itself {
+        annotations.insert(cache_folder::PREPARED_BY.to_owned(), DAEMON.to_owned());
+    }
     if confinement.container_security().app_armor_profile.is_some() {
-        let containers = [DAEMON, cache_folder::CONTAINER];
+        // The API server refuses this annotation for a container that the pod lacks.
+        let containers = [DAEMON].into_iter().chain((!prepares_itself).then_some(cache_folder::CONTAINER));
         annotations.extend(containers.map(|name| (format!("{APP_ARMOR}/{name}"), "unconfined".to_owned())));
     }
     annotations
@@ -197,19 +224,24 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
 }
 
 /// It ends before the daemon starts, so the daemon's resources add nothing to the pod's, and satisfy the same quotas.
-fn prepare_cache(project: &Valid<'_>, daemon: &Container, confinement: Confinement<'_>, base: &Base) -> Container {
-    let volume = confinement.data_dir();
-    let preparation =
-        Preparation { volume, root: base.root(), owners: confinement.owners(), snapshotters: &base.snapshotters() };
-    let inherits = volume::is_copy(project.key.as_str()) && project.spec.restore_from_snapshot.is_some();
+fn prepare_cache(
+    project: &Valid<'_>,
+    daemon: &Container,
+    confinement: Confinement<'_>,
+    preparation: Preparation<'_>,
+) -> Container {
     Container {
         name: cache_folder::CONTAINER.to_owned(),
         image: daemon.image.clone(),
-        command: Some(if inherits { preparation.command_of_copy(&project.key) } else { preparation.command() }),
+        command: Some(if inherits(project) {
+            preparation.command_of_copy(&project.key)
+        } else {
+            preparation.command()
+        }),
         env_from: daemon.env_from.clone(),
         resources: daemon.resources.clone(),
         termination_message_policy: daemon.termination_message_policy.clone(),
-        volume_mounts: Some(vec![mount("cache", volume, false)]),
+        volume_mounts: Some(vec![mount("cache", preparation.volume, false)]),
         // Root needs no privileges to remove files.
         security_context: daemon.security_context.clone().filter(|_| confinement == Confinement::Rootless),
         ..Container::default()
@@ -382,6 +414,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::api::SecurityProfile::{Rootless, Userns};
+    use crate::config::FarmConfig;
     use crate::lifecycle::tests::project;
     use crate::validate::validate;
 
@@ -416,17 +450,41 @@ mod tests {
     }
 
     #[test]
-    fn a_wake_waits_for_two_init_containers_and_no_startup_probe() {
-        let project = project("p1", &[], None);
-        let settings = Settings { companion: Some("image".into()), ..Settings::default() };
-        let room = Room::on_volume(1 << 30, None);
-        let pod = template(&validate(&project).unwrap(), &settings, &Base::default(), room).spec.unwrap();
-        let first = pod.init_containers.unwrap();
-        let names: Vec<_> = first.iter().map(|container| container.name.as_str()).collect();
-        assert_eq!(names, ["companion", "prepare-cache"], "each costs a round, but released servers look only here");
-        assert!(first.iter().chain(&pod.containers).all(|container| container.startup_probe.is_none()));
-        let hook = pod.containers[0].lifecycle.clone().and_then(|hooks| hooks.post_start?.exec?.command).unwrap();
-        assert!(hook.windows(2).any(|words| words == ["companion", "started"]), "{hook:?}");
+    fn a_wake_waits_for_a_second_init_container_only_where_that_is_needed() {
+        let bucket = "s3: {bucket: b}";
+        for (config, key, profile, snapshot, prepares_itself) in [
+            ("{}", "p1", Rootless, None, true),
+            ("{}", "p1", Rootless, Some("own"), true),
+            ("daemon: {image: 'example.org/hub/moby/buildkit:v1.2.3-rootless'}", "p1", Rootless, None, true),
+            (bucket, "forkp1", Rootless, None, true),
+            (bucket, "p1", Rootless, None, false),
+            ("{}", "forkp1", Rootless, Some("inherited"), false),
+            ("{}", "p1", Userns, None, false),
+            ("daemon: {image: 'example.org/own:v1'}", "p1", Rootless, None, false),
+        ] {
+            let row = format!("{config} {key} {profile:?} {snapshot:?}");
+            let mut project = project(key, &[], None);
+            project.spec.security_profile = profile;
+            project.spec.restore_from_snapshot = snapshot.map(str::to_owned);
+            let mut settings = Settings::from(&config.parse::<FarmConfig>().unwrap());
+            settings.companion = Some("image".into());
+            let room = Room::on_volume(1 << 30, None);
+            let made = template(&validate(&project).unwrap(), &settings, &Base::default(), room);
+            let (annotations, pod) = (made.metadata.unwrap().annotations.unwrap(), made.spec.unwrap());
+
+            let first = pod.init_containers.unwrap();
+            let names: Vec<_> = first.iter().map(|container| container.name.as_str()).collect();
+            let wanted = if prepares_itself { vec!["companion"] } else { vec!["companion", "prepare-cache"] };
+            assert_eq!(names, wanted, "{row}: released servers look for the companion only here");
+            assert_eq!(pod.containers[0].command.is_some(), prepares_itself, "{row}");
+            assert_eq!(annotations.contains_key(cache_folder::PREPARED_BY), prepares_itself, "{row}");
+            for name in annotations.keys().filter_map(|name| name.strip_prefix(APP_ARMOR)?.strip_prefix('/')) {
+                assert!(name == DAEMON || names.contains(&name), "{row}: there is no container {name}");
+            }
+            assert!(first.iter().chain(&pod.containers).all(|container| container.startup_probe.is_none()), "{row}");
+            let hook = pod.containers[0].lifecycle.clone().and_then(|hooks| hooks.post_start?.exec?.command).unwrap();
+            assert!(hook.windows(2).any(|words| words == ["companion", "started"]), "{hook:?}");
+        }
     }
 
     #[test]

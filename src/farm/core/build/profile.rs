@@ -120,9 +120,34 @@ pub(crate) fn rootful(image: &str) -> String {
     tagged.strip_suffix("-rootless").unwrap_or(image).to_owned()
 }
 
+/// Whether an image is named like a rootless release of BuildKit, in any registry. Those have `sh`, and the entrypoint
+/// `rootlesskit buildkitd`. Other tags of the same repository have no `rootlesskit`, or may be somebody's own build.
+pub(super) fn is_stock(image: &str) -> bool {
+    let tagged = image.split('@').next().unwrap_or(image);
+    let Some((name, tag)) = tagged.rsplit_once(':') else { return false };
+    let version = tag.strip_prefix('v').and_then(|tag| tag.strip_suffix("-rootless"));
+    (name == "moby/buildkit" || name.ends_with("/moby/buildkit"))
+        && version.is_some_and(|version| version.bytes().all(|byte| byte == b'.' || byte.is_ascii_digit()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_rootless_release_of_buildkit_counts_as_stock() {
+        for (image, want) in [
+            ("moby/buildkit:v0.31.1-rootless", true),
+            ("localhost:5000/hub/moby/buildkit:v0.34.2-rootless@sha256:abc", true),
+            ("docker.io/moby/buildkit:v0.34.2", false),
+            ("docker.io/moby/buildkit@sha256:abc", false),
+            ("localhost:5000/moby/buildkit", false),
+            ("example.org/moby/buildkit:v0.34.2-acme-rootless", false),
+            ("example.org/not-moby/buildkit:v0.34.2-rootless", false),
+        ] {
+            assert_eq!(is_stock(image), want, "{image}");
+        }
+    }
 
     #[test]
     fn the_image_for_root_is_the_sibling_of_the_rootless_one() {

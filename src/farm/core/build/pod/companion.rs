@@ -33,7 +33,7 @@ const BIN_DIR: &str = "/run/companion-bin";
 
 /// Repeats a command until it succeeds, for two minutes at most. The sidecar may still be copying its executable.
 const UNTIL_IT_SUCCEEDS: &str =
-    r#"end=$(($(date +%s) + 120)); until "$@"; do [ "$(date +%s)" -lt "$end" ] || exit 1; sleep 0.2; done"#;
+    r#"end=$(($(date +%s) + 120)); until "$@"; do [ "$(date +%s)" -lt "$end" ] || exit 1; sleep 0.05; done"#;
 
 /// The daemon's settings that the sidecar needs.
 pub(super) struct CompanionSettings<'a> {

@@ -259,7 +259,7 @@ screenshot: demo-executable tools
 	@BKO_APP_SCREENSHOT=$(CURDIR)/docs/app.png $(MAKE) demo-apps
 
 bench: tools build
-	@benches/run.sh $(abspath $(EXECUTABLE) $(TARGET_DIR)/bench) $(BENCH)
+	@benches/run.sh $(abspath $(EXECUTABLE) $(TARGET_DIR)/bench) $(BENCH) -- $(BENCH_ARGS)
 
 FUZZ_SECONDS = 3600
 fuzz:

@@ -158,7 +158,7 @@ async fn lost_cache(tools: &Tools, plain: &mut Farm, job: &Job, table: &mut Tabl
 async fn measure(tools: &Tools) -> Result<()> {
     let (mut changed, mut lost) = (Table::new("ci-job"), Table::new("lost-cache"));
     let mut farm = Farm::up(tools, Who::Root, &[REGISTRY_PORT]).await?;
-    for (index, project) in jobs::chosen()?.into_iter().enumerate() {
+    for (index, project) in jobs::chosen(jobs::arguments())?.into_iter().enumerate() {
         let mut job = Job::new(tools, project, REGISTRY).await?;
         changed_lines(tools, &mut farm, &mut job, &mut changed).await?;
         if index == 0 {

@@ -1,6 +1,6 @@
 //! What a CI job waits for through the gateway of a real node, and a wake there, each beside a bare pod of `buildkitd`.
 //!
-//! Arguments choose among the projects: `go`, `node`, `rust`.
+//! Arguments choose among the projects: `go`, `node`, `rust`. With `wake`, only the wake is measured.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
@@ -28,6 +28,7 @@ use report::Table;
 
 /// The name of the bare pod, and of its claim.
 const BARE: &str = "bare";
+const ONLY_WAKE: &str = "wake";
 
 struct Cluster<'a> {
     farm: Installation<'a>,
@@ -106,6 +107,8 @@ impl<'a> Cluster<'a> {
         let daemon = &mut spec.containers[0];
         daemon.volume_mounts.get_or_insert_default().retain(|mount| !mount.name.starts_with("companion"));
         (daemon.lifecycle, daemon.startup_probe, daemon.liveness_probe) = (None, None, None);
+        // Ours may prepare the cache first. This one has the image's entrypoint.
+        daemon.command = None;
         // A probe that runs a program would slow its builds.
         let listens = json!({"tcpSocket": {"port": 1234}, "periodSeconds": 1});
         daemon.readiness_probe = Some(serde_json::from_value(listens)?);
@@ -139,11 +142,17 @@ async fn any_moment() {
     sleep(Duration::from_millis(fastrand::u64(..1000))).await;
 }
 
-/// Leaves the job's daemon at zero.
-async fn changed_lines(cluster: &Cluster<'_>, job: &mut Job, bare: SocketAddr, table: &mut Table) -> Result<()> {
-    let mut held = cluster.hold(job).await?;
+/// Fills both caches. Returns the hold that keeps the job's daemon up.
+async fn first_builds(cluster: &Cluster<'_>, job: &Job, bare: SocketAddr) -> Result<Route> {
+    let held = cluster.hold(job).await?;
     cluster.build(job).await?;
     cluster.build_by_hand(job, bare).await?;
+    Ok(held)
+}
+
+/// Leaves the job's daemon at zero.
+async fn changed_lines(cluster: &Cluster<'_>, job: &mut Job, bare: SocketAddr, table: &mut Table) -> Result<()> {
+    let mut held = first_builds(cluster, job, bare).await?;
     let (language, peer) = (job.project.language, "a bare pod kept by hand, without a gateway");
     let side = async |side: usize| {
         job.change()?;
@@ -186,8 +195,14 @@ async fn wakes(cluster: &Cluster<'_>, job: &Job, bare: &Pod, table: &mut Table) 
 }
 
 async fn measure(node: &Node) -> Result<()> {
-    let mut all = Vec::new();
-    for project in jobs::chosen()? {
+    let mut languages = jobs::arguments();
+    let only_wake = languages.iter().any(|word| word == ONLY_WAKE);
+    languages.retain(|word| word != ONLY_WAKE);
+    let (mut projects, mut all) = (jobs::chosen(languages)?, Vec::new());
+    if only_wake {
+        projects.truncate(1);
+    }
+    for project in projects {
         all.push(Job::new(node.tools(), project, node.registry_address()).await?);
     }
     let (mut builds, mut wake) = (Table::new("ci-job-node"), Table::new("wake"));
@@ -196,6 +211,14 @@ async fn measure(node: &Node) -> Result<()> {
     let bare = cluster.bare_pod(&held).await?;
     let mut address = cluster.start(&bare).await?;
     cluster.farm.complete(&held).await?;
+    if only_wake {
+        let held = first_builds(&cluster, &all[0], address).await?;
+        cluster.let_sleep(&held).await?;
+        cluster.end_bare_pod().await?;
+        wakes(&cluster, &all[0], &bare, &mut wake).await?;
+        wake.print();
+        return Ok(());
+    }
     for (index, job) in all.iter_mut().enumerate() {
         changed_lines(&cluster, job, address, &mut builds).await?;
         if index == 0 {

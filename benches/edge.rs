@@ -93,8 +93,9 @@ async fn scale_edge(world: &World, replicas: u8) -> Result<()> {
     world.sh("", &script).await.map(drop)
 }
 
-/// Starts a further Traefik, with the addresses of the public app's pods and these flags. `ours` is a pod of the edge.
-async fn by_hand(world: &World, ours: &Value, name: &str, flags: &[&str]) -> Result<SocketAddr> {
+/// Starts a further Traefik, with the addresses of the public app's pods, and these flags and variables. `ours` is a
+/// pod of the edge.
+async fn by_hand(world: &World, ours: &Value, name: &str, flags: &[&str], env: &Value) -> Result<SocketAddr> {
     let server = |pod: &Value| {
         let port = &pod["spec"]["containers"][0]["ports"][0]["containerPort"];
         json!({"url": format!("http://{}:{port}", text(&pod["status"]["podIP"]))})
@@ -114,7 +115,7 @@ async fn by_hand(world: &World, ours: &Value, name: &str, flags: &[&str]) -> Res
             format!("--entryPoints.https.address=:{HTTPS_PORT}"), format!("--providers.file.filename=/{name}/routes.yaml"),
         ],
         "args": flags,
-        "env": ours["spec"]["containers"][0]["env"],
+        "env": env,
         "resources": ours["spec"]["containers"][0]["resources"],
         "readinessProbe": {"tcpSocket": {"port": HTTPS_PORT}, "periodSeconds": 1},
         "volumeMounts": [{"name": "routes", "mountPath": format!("/{name}")}],
@@ -159,9 +160,9 @@ async fn load(world: &World, side: &Side<'_>, cookie: &str) -> Result<Load> {
     let wrk = format!("wrk -t 1 -c 16 --latency {headers} {}", side.flags);
     let run = async |seconds: u8| world.sh("", &format!("{wrk} -d {seconds}s https://{}/ok", side.proxy)).await;
     // This side warms up, and the one before it comes to rest.
-    run(1).await?;
+    run(2).await?;
     let before = cpu()?;
-    let report = run(2).await?;
+    let report = run(4).await?;
     let seconds = cpu()? - before;
     ensure!(!report.contains("Non-2xx") && !report.contains("Socket errors"), "{report}");
     let after = |label: &str| {
@@ -215,8 +216,11 @@ async fn requests(world: &World, authority: &str, table: &mut Table) -> Result<(
     let ours = address(&pod)?;
     let cookie = close(world, &https::client(authority, ours)?.build()?).await?;
     let metrics = ["--metrics.prometheus.addRoutersLabels=true", "--metrics.prometheus.addEntryPointsLabels=false"];
-    let (plain, counting) =
-        (by_hand(world, &pod, "plain", &[]).await?, by_hand(world, &pod, "counting", &metrics).await?);
+    // Our other variables tune Go's collector, which is not a default of Traefik.
+    let env = &pod["spec"]["containers"][0]["env"];
+    let only_path = Value::Array(items(env).iter().filter(|variable| variable["name"] == "PATH").cloned().collect());
+    let plain = by_hand(world, &pod, "plain", &[], &only_path).await?;
+    let counting = by_hand(world, &pod, "counting", &metrics, env).await?;
     write("new.lua", EVER_NEW)?;
     sleep(REST).await;
 
@@ -237,7 +241,8 @@ async fn requests(world: &World, authority: &str, table: &mut Table) -> Result<(
                 };
             let (hand, open) = ("Traefik by hand", "a public app");
             row("requests a second to a public app", "", |it| it.per_second, public, hand, plain)?;
-            row("the same", "", |it| it.per_second, public, "Traefik by hand, with the same metrics", counting)?;
+            let tuned = "Traefik by hand, with the same metrics and collector";
+            row("the same", "", |it| it.per_second, public, tuned, counting)?;
             row("their 99th percentile", "ms", |it| it.p99_millis, public, hand, plain)?;
             row("Traefik's processor time for one", "µs", |it| it.micros, public, hand, plain)?;
             let signed_in = "requests a second behind the sign-in, with the same cookies";

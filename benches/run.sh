@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs the benches, and writes their tables into docs/develop/benchmarks.md: `make bench`.
-#   run.sh EXECUTABLE RESULTS [BENCH...]
+#   run.sh EXECUTABLE RESULTS [BENCH...] [-- ARGUMENT...]
 # Results are kept by the executable's digest, so a run that was cut off goes on. Named benches run again, and their
 # results are printed and kept for the next whole run. A trial is only printed.
 set -euo pipefail
@@ -57,17 +57,23 @@ logged() {
     fi
 }
 
-named=("$@")
-shortened=${BKO_BENCH_ROUNDS-}${BKO_BENCH_DIVISOR-}
+named=()
+while [ $# -gt 0 ] && [ "$1" != -- ]; do
+    named+=("$1")
+    shift
+done
+arguments=("${@:2}")
+# Arguments choose a part of a bench.
+shortened=${BKO_BENCH_ROUNDS-}${BKO_BENCH_DIVISOR-}${arguments[*]}
 # A trial: it is shortened, or has another Kubernetes than the page.
 if [ ${#named[@]} -gt 0 ] && [ -n "$shortened${KUBEBUILDER_ASSETS-}" ]; then
     prepare "${named[@]}"
-    for name in "${named[@]}"; do bench "$name"; done
+    for name in "${named[@]}"; do bench "$name" -- "${arguments[@]}"; done
     exit
 fi
 
 [ -z "$shortened" ] ||
-    fail 'a shortened run does not write the page' 'name a bench with BENCH=, or unset BKO_BENCH_ROUNDS and BKO_BENCH_DIVISOR'
+    fail 'a shortened run does not write the page' 'name a bench with BENCH=, or unset BENCH_ARGS, BKO_BENCH_ROUNDS and BKO_BENCH_DIVISOR'
 pending=("${named[@]}")
 if [ ${#named[@]} = 0 ]; then
     while read -r name; do

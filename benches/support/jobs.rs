@@ -52,13 +52,18 @@ COPY --from=build /toml /toml",
     },
 ];
 
-/// The projects whose languages the command line names, or all.
-pub(crate) fn chosen() -> Result<Vec<&'static Project>> {
+/// The command line, without the flag that Cargo adds.
+pub(crate) fn arguments() -> Vec<String> {
+    std::env::args().skip(1).filter(|word| word != "--bench").collect()
+}
+
+/// The projects in these languages, or all.
+pub(crate) fn chosen(languages: Vec<String>) -> Result<Vec<&'static Project>> {
     let find = |name: String| {
         let project = PROJECTS.iter().find(|project| project.language.eq_ignore_ascii_case(&name));
         project.with_context(|| format!("no project is in \"{name}\"; want go, node or rust"))
     };
-    let named: Vec<_> = std::env::args().skip(1).filter(|word| word != "--bench").map(find).collect::<Result<_>>()?;
+    let named: Vec<_> = languages.into_iter().map(find).collect::<Result<_>>()?;
     Ok(if named.is_empty() { PROJECTS.iter().collect() } else { named })
 }
 

@@ -108,3 +108,10 @@ fn a_named_bench_replaces_its_result_and_a_trial_does_not() {
     let seen = after(&format!("FIGURE=1 run one; FIGURE=2 run one; export FIGURE=3; {trials}; run"));
     assert_eq!(seen[seen.len() - 4..], ["--no-run --bench=two", "--bench two", "| 2 |", "| 3 |"]);
 }
+
+#[test]
+fn a_bench_gets_its_arguments_and_such_a_run_is_not_kept() {
+    let seen = after("export FIGURE=1; run one -- wake; run -- wake && exit 1; FIGURE=2 run --");
+    assert_eq!(seen[..3], ["--no-run --bench=one", "--bench one -- wake", "--no-run --bench=one --bench=two"]);
+    assert_eq!(seen[3..], ["--bench one", "--bench two", "| 2 |", "| 2 |"]);
+}

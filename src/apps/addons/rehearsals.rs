@@ -3,9 +3,11 @@
 //! In: a watch of all Rehearsals. Each pass observes the cluster, calls the pure [`rehearsal::plan`], and applies the
 //! result. Out: requests for backups, Jobs, Secrets and the Rehearsal's status. IO: the API server.
 
+mod glance;
 mod observe;
 mod slots;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
@@ -20,9 +22,13 @@ use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::batch::v1::Job;
 use serde_json::json;
 
+use self::glance::LastPass;
 use self::slots::Slots;
 use crate::context::{Context, Stop};
 use crate::write::Writer;
+
+/// The last full pass over each Rehearsal whose next glance is scheduled.
+type LastPasses = Mutex<BTreeMap<Key, LastPass>>;
 
 /// Watches and reconciles all Rehearsals. Never returns.
 pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
@@ -34,14 +40,15 @@ pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
         }
     });
     let slots = Arc::new(Slots { rehearsals: cache.clone(), apps: apps.clone(), failures: Mutex::default() });
-    let work = |key| pass(context.clone(), slots.clone(), key).boxed();
+    let last_passes = Arc::new(LastPasses::default());
+    let work = |key| pass(context.clone(), slots.clone(), last_passes.clone(), key).boxed();
     // One pass at a time, so that no two take the same slot.
     futures::join!(cache.watch(&context.server.client, None).for_each(async |_| ()), queue.run(1, &work));
 }
 
 /// Reconciles one Rehearsal, and logs and retries a failure.
-async fn pass(context: Arc<Context>, slots: Arc<Slots>, key: Key) -> Next {
-    let outcome = reconcile(&context, &slots, &key).await;
+async fn pass(context: Arc<Context>, slots: Arc<Slots>, last_passes: Arc<LastPasses>, key: Key) -> Next {
+    let outcome = reconcile(&context, &slots, &last_passes, &key).await;
     match &outcome {
         Ok(_) => lock(&slots.failures).record_success(&key.to_string()),
         Err(_) => lock(&slots.failures).record_error(&key.to_string()),
@@ -54,8 +61,9 @@ async fn pass(context: Arc<Context>, slots: Arc<Slots>, key: Key) -> Next {
     })
 }
 
-/// Advances one Rehearsal. A request that the API server refuses goes into the plan, which then fails the rehearsal.
-async fn reconcile(context: &Context, slots: &Slots, key: &Key) -> Result<Next, Stop> {
+/// Makes a full pass over one Rehearsal, unless a glance shows that nothing has changed since a recent one.
+async fn reconcile(context: &Context, slots: &Slots, last_passes: &LastPasses, key: &Key) -> Result<Next, Stop> {
+    let last = lock(last_passes).remove(key);
     let Some(rehearsal) = context.requests.of::<Rehearsal>(Some(&key.namespace)).get::<Rehearsal>(&key.name).await?
     else {
         return delete_orphaned_restores(context, key).await;
@@ -63,15 +71,33 @@ async fn reconcile(context: &Context, slots: &Slots, key: &Key) -> Result<Next, 
     if rehearsal.phase().has_ended() {
         return Ok(Next::Done);
     }
-    let mut observed = match observe::observe(context, slots, &rehearsal).await {
+    let Some(versions) = glance::versions(context, &rehearsal).await else {
+        return advance(context, slots, &rehearsal).await;
+    };
+    let last = match last {
+        Some(last) if last.is_current(&versions, context.server.clock.now()) => last,
+        _ => {
+            if advance(context, slots, &rehearsal).await? == Next::Done {
+                return Ok(Next::Done);
+            }
+            LastPass { versions, ended_at: context.server.clock.now() }
+        }
+    };
+    lock(last_passes).insert(key.clone(), last);
+    Ok(Next::After(glance::INTERVAL))
+}
+
+/// Advances one Rehearsal. A request that the API server refuses goes into the plan, which then fails the rehearsal.
+async fn advance(context: &Context, slots: &Slots, rehearsal: &Rehearsal) -> Result<Next, Stop> {
+    let mut observed = match observe::observe(context, slots, rehearsal).await {
         Err(error) if error.code() == Some(403) => Observed { refusal: Some(error.to_string()), ..Observed::default() },
         other => other?,
     };
-    match plan_and_apply(context, &rehearsal, &mut observed).await {
+    match plan_and_apply(context, rehearsal, &mut observed).await {
         // The status is written last, so it is still the one that was read.
         Err(Stop::Refused(state)) => {
             observed.refusal = Some(state.message);
-            plan_and_apply(context, &rehearsal, &mut observed).await
+            plan_and_apply(context, rehearsal, &mut observed).await
         }
         other => other,
     }

@@ -235,7 +235,7 @@ impl Follower<'_> {
             if !one.message().is_empty() {
                 self.step(&format!("rehearsal r{number}: {}", one.message()));
             }
-            tokio::time::sleep(2 * POLL_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

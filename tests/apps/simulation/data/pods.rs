@@ -100,6 +100,7 @@ impl JobPod {
         json!({
             "metadata": {
                 "name": self.name, "namespace": job.namespace(), "uid": self.name,
+                "resourceVersion": format!("{:?}-{}-{}", self.phase, self.exits.len(), self.deleted_at.is_some()),
                 "labels": job.value["spec"]["template"]["metadata"]["labels"],
                 "creationTimestamp": job.value["metadata"]["creationTimestamp"], "deletionTimestamp": self.deleted_at,
                 "ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": job.name(), "uid": job.uid()}],

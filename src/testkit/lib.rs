@@ -74,12 +74,14 @@ mod wait;
 pub mod zfs;
 pub mod zookeeper;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use anyhow::Context;
 use libtest_mimic::{Arguments, Trial};
+use tokio::runtime::Runtime;
 
 pub use cluster::Cluster;
 pub use family::Family;
@@ -144,14 +146,26 @@ pub fn run_with<T: Tier>(arguments: Arguments, mut tests: Vec<Test<T>>) -> ExitC
 
 /// Runs `body` with a tier, inside the sandbox, and returns its exit code
 /// outside, when nothing is left of it. With `$BKO_HOLD` it keeps the tier, for a person to look at.
-pub fn enter<T: Tier>(body: impl FnOnce(Arc<T>, &tokio::runtime::Runtime) -> ExitCode) -> ExitCode {
+pub fn enter<T: Tier>(body: impl FnOnce(Arc<T>, &Runtime) -> ExitCode) -> ExitCode {
+    enter_with::<T>(&[], body)
+}
+
+/// The same for much data: the volumes of pods and [`host::ROOM`] are on one file system of this size, and count
+/// against no pod's memory. It takes that space in cargo's target folder until the sandbox ends.
+pub fn enter_on_disk<T: Tier>(gibibytes: u32, body: impl FnOnce(Arc<T>, &Runtime) -> ExitCode) -> ExitCode {
+    enter_with::<T>(&[(sandbox::DISK, OsString::from(gibibytes.to_string()))], body)
+}
+
+fn enter_with<T: Tier>(variables: &[(&str, OsString)], body: impl FnOnce(Arc<T>, &Runtime) -> ExitCode) -> ExitCode {
     let tools = match Tools::locate(T::PROGRAMS) {
         Ok(tools) => tools,
         Err(error) => return fail(&error),
     };
-    let outcome = sandbox::run(T::NAME, &tools.environment(), || {
+    let mut environment = variables.to_vec();
+    environment.extend(tools.environment());
+    let outcome = sandbox::run(T::NAME, &environment, || {
         std::env::set_current_dir(repository()).context("entering the checkout")?;
-        let runtime = tokio::runtime::Runtime::new()?;
+        let runtime = Runtime::new()?;
         let begin = Instant::now();
         let tier = runtime.block_on(T::start(Arc::new(tools))).context("starting the cluster")?;
         eprintln!("{} ready in {} ms", T::NAME, begin.elapsed().as_millis());

@@ -29,6 +29,8 @@ use crate::{ROOT, cluster};
 
 const ROLE: &str = "BKO_SANDBOX_ROLE";
 const CGROUP: &str = "BKO_SANDBOX_CGROUP";
+/// The size in GiB of the disk that `sandbox.sh` makes for the volumes of pods.
+pub(crate) const DISK: &str = "BKO_SANDBOX_DISK";
 const CGROUP_PREFIX: &str = "bko-test-";
 const CGROUPS: &str = "/sys/fs/cgroup";
 const SCRIPT: &str = include_str!("sandbox.sh");

@@ -4,6 +4,7 @@
 # overlaid, and what is written ends with the namespace. Only cgroups have no
 # such cover; they are below $2, and the keeper removes them.
 # The checkout, cargo's target folder and the cache stay the machine's own, wherever they lie.
+# With $BKO_SANDBOX_DISK, the volumes of pods are on a disk of so many GiB.
 #   sandbox.sh TIER CGROUP KEEP CHECKOUT TARGET CACHE
 set -eu
 tier=$1 cgroup=$2 keep=$3 checkout=$4 target=$5 cache=$6 root=/run/bko address=192.168.64.2
@@ -30,7 +31,22 @@ uncover 4 "$checkout"
 uncover 5 "$target"
 # Host-path volumes: not on an overlay, so that an overlay can be made on them.
 mkdir -p /tmp/hostpath_pv
-mount -t tmpfs -o mode=0755,size=75% tmpfs /tmp/hostpath_pv
+if [ -z "${BKO_SANDBOX_DISK-}" ]; then
+    mount -t tmpfs -o mode=0755,size=75% tmpfs /tmp/hostpath_pv
+else
+    # A file without a name, whose space the kernel frees however the sandbox ends. A folder would not do: a backup
+    # leaves a sixth of its file system free, and the machine's may be fuller than that.
+    image=$(mktemp -p "$target" sandbox-disk.XXXXXX)
+    exec 7<>"$image"
+    rm "$image"
+    fallocate -l "${BKO_SANDBOX_DISK}GiB" /proc/self/fd/7
+    mkfs.ext4 -q -m 0 -O ^has_journal -E nodiscard /proc/self/fd/7
+    mkdir $root/disk
+    mount --no-canonicalize -t ext4 -o loop,nobarrier,noinit_itable /proc/self/fd/7 $root/disk
+    mkdir -p $root/disk/volumes $root/disk/pods $root/kubelet/pods
+    mount --bind $root/disk/volumes /tmp/hostpath_pv
+    mount --bind $root/disk/pods $root/kubelet/pods
+fi
 mount --make-rshared /
 
 echo node1 >/proc/sys/kernel/hostname
@@ -60,7 +76,7 @@ node | nodes)
     if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
         mkdir -p "/sys/fs/cgroup/$cgroup"
         for folder in /sys/fs/cgroup "/sys/fs/cgroup/$cgroup"; do
-            echo '+cpu +cpuset +io +memory +pids' 2>/dev/null >$folder/cgroup.subtree_control || true
+            echo '+cpu +cpuset +io +memory +pids' 2>/dev/null >"$folder/cgroup.subtree_control" || true
         done
     else
         for hierarchy in /sys/fs/cgroup/*/; do mkdir -p "$hierarchy$cgroup"; done

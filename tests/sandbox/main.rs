@@ -10,9 +10,11 @@ mod processes;
 mod traces;
 mod victim;
 
+use std::os::unix::fs::MetadataExt as _;
 use std::process::ExitCode;
 
-use bko_testkit::{Cluster, Node, process};
+use bko_testkit::host::ROOM;
+use bko_testkit::{Cluster, Node, ROOT, process};
 use libtest_mimic::{Arguments, Trial};
 
 use victim::Victim;
@@ -58,6 +60,13 @@ fn loses_its_keeper() -> anyhow::Result<()> {
     Ok(())
 }
 
+fn is_terminated_on_a_disk() -> anyhow::Result<()> {
+    let victim = Victim::start("node-on-disk", PASSES)?;
+    victim.terminate()?;
+    assert_eq!(victim.end()?, Some(143));
+    Ok(())
+}
+
 fn is_interrupted_before_it_is_up() -> anyhow::Result<()> {
     let mut victim = Victim::start_only("node", PASSES)?;
     victim.wait_for_first_programs()?;
@@ -76,6 +85,14 @@ async fn run_pod(node: &Node) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The volumes and the pods' own folders share a file system, which is not in memory.
+fn assert_one_disk() {
+    const EXT4: rustix::fs::FsWord = 0xEF53;
+    let device = |folder: &str| std::fs::metadata(folder).unwrap().dev();
+    assert_eq!(rustix::fs::statfs(ROOM).unwrap().f_type, EXT4);
+    assert_eq!(device(ROOM), device(&format!("{ROOT}/kubelet/pods")));
+}
+
 fn trial(name: &str, run: fn() -> anyhow::Result<()>) -> Trial {
     Trial::test(name, move || run().map_err(|error| bko_testkit::registration::failed(&error)))
 }
@@ -84,6 +101,11 @@ fn main() -> ExitCode {
     if let Ok(tier) = std::env::var(victim::TIER) {
         return match tier.as_str() {
             "node" => bko_testkit::enter::<Node>(|node, runtime| {
+                runtime.block_on(run_pod(&node)).unwrap();
+                victim::live()
+            }),
+            "node-on-disk" => bko_testkit::enter_on_disk::<Node>(1, |node, runtime| {
+                assert_one_disk();
                 runtime.block_on(run_pod(&node)).unwrap();
                 victim::live()
             }),
@@ -99,6 +121,7 @@ fn main() -> ExitCode {
         trial("nothing_is_left_when_it_is_interrupted_before_it_is_up", is_interrupted_before_it_is_up),
         trial("nothing_is_left_when_it_is_killed", is_killed),
         trial("nothing_is_left_when_it_loses_its_keeper", loses_its_keeper),
+        trial("nothing_is_left_of_its_disk_when_it_is_terminated", is_terminated_on_a_disk),
     ];
     libtest_mimic::run(&arguments, trials).exit_code()
 }

@@ -27,7 +27,10 @@ const MOUNTS: &[&str] = &["/run/bko", "kubelet", "containerd", "hostpath_pv", "o
 /// Beginnings of the names of the network devices that they make.
 const DEVICES: &[&str] = &["eth0p", "cni", "veth"];
 
-/// Mounts, cgroups, network devices and files, as they are at one moment.
+/// The beginning of the name of the file that holds a sandbox's disk.
+const DISK: &str = "sandbox-disk.";
+
+/// Mounts, cgroups, disks, network devices and files, as they are at one moment.
 #[derive(Debug)]
 pub(crate) struct Traces(BTreeSet<String>);
 
@@ -41,6 +44,9 @@ impl Traces {
         found.extend(mounts.lines().filter(ours).map(|mount| format!("mount {mount}")));
         let ours = |device: &String| DEVICES.iter().any(|name| device.starts_with(name));
         found.extend(names("/sys/class/net").filter(ours).map(|device| format!("device {device}")));
+        let file_of = |device: String| std::fs::read_to_string(format!("/sys/block/{device}/loop/backing_file")).ok();
+        let files = names("/sys/block").filter_map(file_of).chain(names(bko_testkit::executable::target()));
+        found.extend(files.filter(|file| file.contains(DISK)).map(|file| format!("disk {file}")));
         let hierarchies = names("/sys/fs/cgroup").map(|name| format!("/sys/fs/cgroup/{name}"));
         for folder in hierarchies.chain(["/sys/fs/cgroup".to_owned()]) {
             found.extend(names(&folder).filter(|name| is_orphan(name)).map(|name| format!("cgroup {folder}/{name}")));

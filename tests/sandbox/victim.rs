@@ -111,6 +111,11 @@ impl Victim {
         Ok(kill_process_group(pid(self.child.id())?, Signal::INT)?)
     }
 
+    /// As `timeout` does.
+    pub(crate) fn terminate(&self) -> anyhow::Result<()> {
+        Ok(kill_process(pid(self.child.id())?, Signal::TERM)?)
+    }
+
     /// As the kernel does when memory is short.
     pub(crate) fn kill(&self) -> anyhow::Result<()> {
         Ok(kill_process(pid(self.child.id())?, Signal::KILL)?)

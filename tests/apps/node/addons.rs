@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_core::edge;
-use bko_testkit::{Node, eventually, load_balancer};
+use bko_testkit::{Node, eventually};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
 use crate::edge::Length;
-use crate::internet::PUBLIC;
 use crate::world::{CLIENTS, World, hub, items, mentions, name, ready, text, write};
 use crate::{load, policies};
 
@@ -39,9 +37,7 @@ async fn an_uninstall_keeps_the_data(world: &World) -> Result<()> {
 
 /// Installs on an empty cluster, with these further flags.
 pub(crate) async fn install(world: &World, flags: &str) -> Result<()> {
-    let cloud = load_balancer::assign(world.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
-    let flags = format!("{PUBLIC} {flags}");
-    tokio::try_join!(world.init(&flags), cloud).map(drop)
+    world.install_public(flags).await
 }
 
 /// The node has room for few apps of an ordinary size.

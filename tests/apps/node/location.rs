@@ -8,7 +8,6 @@ use bko_testkit::s3::{BUCKET, Mode, S3};
 use bko_testkit::{ROOT, eventually, load_balancer};
 use serde_json::json;
 
-use crate::addons;
 use crate::world::{World, items, name, text, write};
 
 /// Of the location in the bucket.
@@ -31,7 +30,7 @@ pub(crate) async fn prepare(world: &World, s3: &S3) -> Result<()> {
 pub(crate) async fn install(world: &World, s3: &S3, flags: &str) -> Result<()> {
     tokio::try_join!(prepare(world, s3), world.import("restic.tar"), world.import("rclone.tar"))?;
     let small = "--set prometheus.enabled=false --set apps.drains.enabled=false --set apps.watchSeconds=0";
-    addons::install(world, &format!("--values backup.yaml {small} {flags}")).await
+    world.install_public(&format!("--values backup.yaml {small} {flags}")).await
 }
 
 /// What a person would look at after a backup or a restore has failed.
@@ -91,7 +90,7 @@ pub(crate) async fn lose(world: &World, s3: &S3) -> Result<()> {
         images='{} images'
         $images list | {{ grep --fixed-strings --file digests.txt || cat >/dev/null; }} | cut -d ' ' -f 1 |
             xargs --no-run-if-empty $images remove --sync
-        rm values.yaml backup.yaml",
+        rm -f values.yaml backup.yaml",
         ctr()
     );
     world.ends(0, "", &script).await?;

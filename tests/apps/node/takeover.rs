@@ -53,7 +53,6 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
 
     let refused = world.stage("the old server still runs", is_refused(world, s3, root, old)).await;
     let drilled = world.stage("a drill", drill(world, s3)).await;
-    run(world, "touch values.yaml backup.yaml").await?;
     world.stage("an empty cluster again", location::lose(world, s3)).await?;
     all([
         refused,

@@ -227,11 +227,16 @@ impl World {
         tokio::try_join!(self.guide("cluster init"), cloud).map(drop)
     }
 
-    /// Installs the [`SMALL`] platform at a public domain, with these further flags.
-    pub(crate) async fn install_small(&self, flags: &str) -> Result<()> {
-        let flags = format!("{PUBLIC} {SMALL} {flags}");
+    /// Installs on an empty cluster at a public domain, with these further flags.
+    pub(crate) async fn install_public(&self, flags: &str) -> Result<()> {
+        let flags = format!("{PUBLIC} {flags}");
         let cloud = load_balancer::assign(self.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
-        self.stage("init on an empty cluster", async { tokio::try_join!(self.init(&flags), cloud).map(drop) }).await
+        tokio::try_join!(self.init(&flags), cloud).map(drop)
+    }
+
+    /// The same for the [`SMALL`] platform.
+    pub(crate) async fn install_small(&self, flags: &str) -> Result<()> {
+        self.stage("init on an empty cluster", self.install_public(&format!("{SMALL} {flags}"))).await
     }
 
     /// Installs the profile `server` at a public domain, with these further flags, and returns what is printed. The test

@@ -24,7 +24,15 @@ const MARKER: &str = "bko_restoring";
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     // The settings that an earlier Job has restored may say otherwise.
     let database = job.database()?.with([("default_transaction_read_only", "off")]);
-    let (before, here) = (count(&database)?, Settings::read(&database)?);
+    let report = restore_into(job, &database)?;
+    if job.order.announces_end {
+        load::roles::announce_end(&database).context("cannot tell the temporary server that the restore has ended")?;
+    }
+    Ok(report)
+}
+
+fn restore_into(job: &Job<'_>, database: &Database) -> anyhow::Result<Report> {
+    let (before, here) = (count(database)?, Settings::read(database)?);
     ensure!(
         before.tables == 0 || database.ask(&format!("SELECT to_regnamespace('{MARKER}') IS NULL;"))?.trim() == "t",
         Failure::other(format!(
@@ -41,7 +49,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
             if job.order.keeps_data && settings.is_empty() {
                 return Ok(untouched(&before));
             }
-            return finish(chosen, &settings, (&database, &here), Vec::new());
+            return finish(chosen, &settings, (database, &here), Vec::new());
         }
         _ if job.order.keeps_data => return Ok(untouched(&before)),
         _ => bail!(
@@ -53,8 +61,8 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let too_new = Failure::other(format!("PostgreSQL {own} cannot read a dump of {version}"));
     ensure!(own >= version, too_new.hint(format!("restore into {version} or later")));
     let settings = saved(job, &chosen)?.moved_to(&here);
-    let skipped = fill(job, &settings.for_loading(&database)?, &chosen)?;
-    finish(chosen, &settings, (&database, &here), skipped)
+    let skipped = fill(job, &settings.for_loading(database)?, &chosen)?;
+    finish(chosen, &settings, (database, &here), skipped)
 }
 
 fn count(database: &Database) -> anyhow::Result<Proof> {

@@ -6,9 +6,9 @@ mod verdicts;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::scratch::{NOT_ISOLATED, Serve};
+use bko_apps_addons_core::scratch::{NOT_ISOLATED, Serve, Stage};
 use bko_apps_core::api::{DatabaseFindings, TableFindings};
-use bko_testkit::{Cluster, Test, eventually, test};
+use bko_testkit::{Cluster, Test, eventually, in_time, test};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -25,6 +25,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(scratch::harmless_migrations_block_nothing_for_long_and_lose_nothing).variant(),
         test!(scratch::a_migration_that_hangs_is_ended_and_told).variant(),
         test!(scratch::no_command_runs_unwatched_or_unproved).variant(),
+        test!(scratch::early_pods_wait_for_the_restore_and_the_comparison),
         test!(scratch::verdicts::erased_values_are_held_and_a_backfill_passes),
         test!(scratch::verdicts::five_harmful_migrations_are_held_each_alone).variant(),
         test!(scratch::verdicts::five_harmless_migrations_pass_each_alone).variant(),
@@ -203,5 +204,26 @@ async fn no_command_runs_unwatched_or_unproved(cluster: Arc<Cluster>) -> Result<
     assert_eq!(changes(&copy.end(sidecar, Signal::KILL).await?), json!({"legacy": {"rowsBefore": 4, "rowsAfter": 0}}));
     let said = copy.sql(&["DELETE FROM users"]).await.err().context("it has succeeded")?.to_string();
     ensure!(said.contains("not permitted to log in"), "{said}");
+    Ok(())
+}
+
+async fn early_pods_wait_for_the_restore_and_the_comparison(cluster: Arc<Cluster>) -> Result<()> {
+    let mut copy = Scratch::start(cluster.tools(), 15, Serve::default()).await?;
+    let sidecar = copy.hold(true)?;
+    let (mut command, mut instance) = (copy.prove_at_gate(Stage::Surveyed)?, copy.prove_at_gate(Stage::Compared)?);
+    // A restore has several sessions, and the end of one is not its end.
+    copy.sql(&["CREATE TABLE late (n int); SELECT pg_sleep(1)"]).await?;
+    copy.sql(&["SELECT pg_sleep(1); INSERT INTO late SELECT generate_series(1, 7)"]).await?;
+    assert_eq!(copy.sql(&["SHOW fsync"]).await?, "off");
+    ensure!(command.try_wait()?.is_none(), "the command has not waited for the restore");
+
+    copy.sql(&[r#"SELECT bko_make_roles('["bko_restored"]')"#]).await?;
+    ensure!(in_time("the command's gate opens", command.wait()).await??.success(), "its proof has failed");
+    assert_eq!(copy.sql(&["SHOW fsync"]).await?, "on");
+    copy.sql(&["DELETE FROM late; SELECT pg_sleep(1)"]).await?;
+    ensure!(instance.try_wait()?.is_none(), "the instance has not waited for the comparison");
+
+    assert_eq!(changes(&copy.end(sidecar, Signal::TERM).await?), json!({"late": {"rowsBefore": 7, "rowsAfter": 0}}));
+    ensure!(in_time("the instance's gate opens", instance.wait()).await??.success(), "its proof has failed");
     Ok(())
 }

@@ -77,6 +77,7 @@ pub(crate) const STATES: &[&str] = &[
     "Release: Live",
     "Release: RolledBack",
     "Release: Superseded",
+    "a pod waits until the copy is Surveyed",
 ];
 
 pub(crate) async fn tell(world: &World) {

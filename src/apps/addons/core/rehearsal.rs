@@ -14,6 +14,7 @@
 //! | `planner`, `steps` | the state of one pass, and the order of the steps |
 //! | `copies`, `migration`, `checks` | the steps: restore the backups, run the release command, start both releases |
 //! | `rollback` | the last check: whether the live release's command still works |
+//! | `head_start` | pods that start during the step before their own |
 //! | `servers`, `server_pods` | the scratch servers, which stand in for the add-ons |
 //! | `app_pods`, `isolation` | the pods with the app's code, and their separation from everything real |
 //! | `objects`, `job_state` | creating Jobs and Secrets, and what a Job's state means for the rehearsal |
@@ -22,6 +23,7 @@
 mod app_pods;
 mod checks;
 mod copies;
+mod head_start;
 mod isolation;
 mod job_state;
 mod limits;

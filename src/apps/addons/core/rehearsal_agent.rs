@@ -9,6 +9,8 @@
 //! | [`SERVE`] | [`Serve`] | in the image of PostgreSQL, as the scratch server that holds the copy of a database |
 //! | [`HOLD`] | [`Hold`] | as a sidecar of the release command, which starts before [`PROVE`] |
 //! | [`PROVE`] | [`Prove`] | as the last init container of each pod with the app's code |
+//!
+//! A pod can start during the step before its own. [`PROVE`] then waits at a [`Gate`], which the scratch servers open.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -75,6 +77,28 @@ impl Default for Serve {
 pub struct Hold {
     /// The control port of each scratch server.
     pub servers: Vec<SocketAddr>,
+    /// Whether the restores may still be running. Each server then waits until its restore has announced its end.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_restore: bool,
+}
+
+/// A point in the work of a scratch server. They are reached in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Stage {
+    /// The dump is restored, and its rows are recorded for the comparison.
+    Surveyed,
+    /// The release command has exited, and the findings are printed.
+    Compared,
+}
+
+/// What a pod that was started early waits for before the app's code runs.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+pub struct Gate {
+    /// The control port of each database's scratch server.
+    pub servers: Vec<SocketAddr>,
+    /// The stage that all of them must have reached.
+    pub until: Stage,
 }
 
 /// The arguments of the isolation check. They contain no host names, since the pod has no DNS.
@@ -90,11 +114,14 @@ pub struct Prove {
     pub begin: Vec<SocketAddr>,
     /// How long the check is retried, since network policies take effect some time after a pod starts.
     pub patience_seconds: u32,
+    /// What to wait for after the check, and before `begin`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gate: Option<Gate>,
 }
 
 impl Default for Prove {
     fn default() -> Self {
-        Self { open: Vec::new(), closed: Vec::new(), begin: Vec::new(), patience_seconds: 30 }
+        Self { open: Vec::new(), closed: Vec::new(), begin: Vec::new(), patience_seconds: 30, gate: None }
     }
 }
 

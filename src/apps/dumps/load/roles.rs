@@ -21,14 +21,25 @@ pub(crate) const MAKER: &str = "
       RETURN names;
     END $$";
 
-/// Makes them, if the database has [`MAKER`].
+/// The role whose existence tells the scratch server of a rehearsal that the restore has succeeded.
+pub(crate) const END_MARKER: &str = "bko_restored";
+const MAKE: &str = "SELECT bko_make_roles(current_setting('bko.input')::jsonb);";
+
+/// Makes [`END_MARKER`]. The server restarts as soon as this session ends, so no SQL may follow.
+pub(crate) fn announce_end(database: &Database) -> anyhow::Result<()> {
+    // The database now has the app's own timeouts.
+    let database = database.with([("statement_timeout", "0"), ("lock_timeout", "0"), ("idle_session_timeout", "0")]);
+    database.run::<Value>(MAKE, &[END_MARKER]).map(drop)
+}
+
+/// Makes the roles of the dump's policies, if the database has [`MAKER`].
 pub(crate) fn make(job: &Job<'_>, database: &Database) -> anyhow::Result<()> {
     if database.ask("SELECT to_regproc('pg_catalog.bko_make_roles') IS NOT NULL;")?.trim() != "t" {
         return Ok(());
     }
     let mut print = Command::new("pg_restore");
     let script = Program::output(print.args(["--section=post-data", "--file=-"]), job.archive()?)?;
-    database.run::<Value>("SELECT bko_make_roles(current_setting('bko.input')::jsonb);", &named(&script)).map(drop)
+    database.run::<Value>(MAKE, &named(&script)).map(drop)
 }
 
 /// A name that is like a keyword stands in quotes.

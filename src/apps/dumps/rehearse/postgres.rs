@@ -63,6 +63,12 @@ const OPTIONS: &str = "-c role=none -c default_transaction_read_only=off -c sync
 /// The statement that disables `transaction_timeout`, which exists only in PostgreSQL 17 and later.
 const NO_TRANSACTION_TIMEOUT: &str =
     "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'";
+/// The query for whether the role `$1` exists, and the restore that has made it has disconnected. An earlier restart
+/// could cut off the reply to its last statement.
+const IS_RESTORED: &str = "
+    SELECT EXISTS (SELECT FROM pg_roles WHERE rolname::text = $1::text) AND NOT EXISTS (
+      SELECT FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename IN ('app', 'bko_dump'))";
+const RESTORE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How many bytes of each log line are parsed.
 const LONGEST_LINE: u64 = 4096;
 
@@ -185,6 +191,18 @@ impl Access {
             admin.batch_execute(grant.try_get(0)?).await?;
         }
         Ok(())
+    }
+
+    /// Waits until the restore has announced its end. One that fails never does.
+    pub(super) async fn until_restored(&self) -> anyhow::Result<()> {
+        let admin = self.connect("postgres", "postgres").await?;
+        loop {
+            let answer = admin.query_one(IS_RESTORED, &[&roles::END_MARKER]).await?;
+            if answer.try_get::<_, bool>(0)? {
+                return Ok(());
+            }
+            sleep(RESTORE_POLL_INTERVAL).await;
+        }
     }
 
     /// Opens a session that sees every row and every other session.

@@ -1,9 +1,12 @@
 //! The agent's step `serve`: a scratch server that holds the copy of a database during a rehearsal.
 //!
 //! 1. An empty PostgreSQL starts, and another Job restores a dump into it.
-//! 2. The release command's sidecar connects. PostgreSQL restarts with the real settings, and the rows are surveyed.
+//! 2. The release command's sidecar connects. If it has started early, the server waits for the end of the restore.
+//!    PostgreSQL restarts with the real settings, and the rows are surveyed.
 //! 3. The release command is allowed to start, and its locks are sampled until the sidecar reports its exit.
 //! 4. The rows are compared with that survey, and the server keeps running for the health checks.
+//!
+//! Pods that have started early wait at the control port for the end of 2 or 4, which are the [`Stage`]s.
 //!
 //! In: the server's settings. Out: the findings, as one line of JSON on stdout. IO: TCP, SQL and a child process.
 
@@ -13,15 +16,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bko_apps_addons_core::rehearsal_agent::Serve;
+use bko_apps_addons_core::rehearsal_agent::{Serve, Stage};
 use bko_apps_core::api::DatabaseFindings;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{self, Receiver, Sender};
+use tokio::sync::watch::{Receiver as StageReceiver, Sender as StageSender};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Client;
 
-use super::app_pod::{BEGIN, END, HOLD};
+use super::app_pod::{BEGIN, COMPARED, END, HOLD, HOLD_EARLY, SURVEYED, gate_signal};
 use super::findings;
 use super::locks::{self, Locks};
 use super::postgres::{Access, Server, redact};
@@ -46,10 +50,16 @@ const TERMINATE_SESSIONS: &str = "
       END::text, count(pg_terminate_backend(pid, 30000))
     FROM sessions";
 
+/// The connection of a sidecar, which reports the exit of the release command.
+struct Sidecar {
+    stream: TcpStream,
+    /// Whether the restore may still be running.
+    awaits_restore: bool,
+}
+
 /// The incoming connections from the release command's pod.
 struct ControlPort {
-    /// Connections of sidecars, which report the exit of the release command.
-    sidecars: Receiver<TcpStream>,
+    sidecars: Receiver<Sidecar>,
     /// Connections of isolation checks, which delay the release command until they get a reply.
     checks: Receiver<TcpStream>,
 }
@@ -63,25 +73,37 @@ pub(super) async fn run(order: &Serve, password: &str, folder: &Path) -> anyhow:
             accept(&witness).await;
         }
     });
-    let mut control = ControlPort::serve(listen(order.address, order.control_port).await?);
+    let stage = StageSender::new(None);
+    let mut control = ControlPort::serve(listen(order.address, order.control_port).await?, stage.subscribe());
     let sidecar = server.supervise(async { control.sidecars.recv().await.context(CLOSED) }).await?;
+    if sidecar.awaits_restore {
+        let access = server.access.clone();
+        server.supervise(access.until_restored()).await?;
+    }
     let mut server = server.restart_with_real_settings().await?;
     let access = server.access.clone();
-    let findings = server.supervise(watch(&access, sidecar, control)).await?;
+    let findings = server.supervise(watch(&access, sidecar.stream, control, &stage)).await?;
     writeln!(std::io::stdout(), "{}", serde_json::to_string(&findings)?)?;
+    stage.send_replace(Some(Stage::Compared));
     server.supervise(std::future::pending()).await
 }
 
 /// Lets the release command start, and returns what it did to the copy.
-async fn watch(access: &Access, mut sidecar: TcpStream, mut control: ControlPort) -> anyhow::Result<DatabaseFindings> {
+async fn watch(
+    access: &Access,
+    mut sidecar: TcpStream,
+    mut control: ControlPort,
+    stage: &StageSender<Option<Stage>>,
+) -> anyhow::Result<DatabaseFindings> {
     let client = access.connect_as_watcher().await?;
     let before = Survey::before(&client).await.map_err(redact).context("cannot count the rows of the database copy")?;
     let baseline = Baseline::read(&client, &before).await.map_err(redact).context("cannot read the copy's values")?;
+    stage.send_replace(Some(Stage::Surveyed));
     // The command must not begin without a sidecar, since nothing would report its exit.
     let mut check = loop {
         tokio::select! {
             biased;
-            _ = sidecar.read_u8() => sidecar = control.sidecars.recv().await.context(CLOSED)?,
+            _ = sidecar.read_u8() => sidecar = control.sidecars.recv().await.context(CLOSED)?.stream,
             check = control.checks.recv() => break check.context(CLOSED)?,
         }
     };
@@ -125,24 +147,40 @@ async fn sample(
 
 impl ControlPort {
     /// Accepts connections in the background.
-    fn serve(listener: TcpListener) -> Self {
+    fn serve(listener: TcpListener, stage: StageReceiver<Option<Stage>>) -> Self {
         let ((to_sidecars, sidecars), (to_checks, checks)) = (mpsc::channel(4), mpsc::channel(4));
         tokio::spawn(async move {
             loop {
-                tokio::spawn(dispatch(accept(&listener).await, to_sidecars.clone(), to_checks.clone()));
+                tokio::spawn(dispatch(accept(&listener).await, to_sidecars.clone(), to_checks.clone(), stage.clone()));
             }
         });
         Self { sidecars, checks }
     }
 }
 
-/// Queues a connection according to its first byte. The kubelet's probe sends none, and is dropped.
-async fn dispatch(mut stream: TcpStream, sidecars: Sender<TcpStream>, checks: Sender<TcpStream>) {
-    let _ = match timeout(FIRST_SIGNAL_TIMEOUT, stream.read_u8()).await {
-        Ok(Ok(HOLD)) => sidecars.try_send(stream),
-        Ok(Ok(BEGIN)) => checks.try_send(stream),
-        _ => Ok(()),
-    };
+/// Handles a connection according to its first byte. The kubelet's probe sends none, and is dropped.
+async fn dispatch(
+    mut stream: TcpStream,
+    sidecars: Sender<Sidecar>,
+    checks: Sender<TcpStream>,
+    stage: StageReceiver<Option<Stage>>,
+) {
+    let Ok(Ok(signal)) = timeout(FIRST_SIGNAL_TIMEOUT, stream.read_u8()).await else { return };
+    match signal {
+        HOLD | HOLD_EARLY => drop(sidecars.try_send(Sidecar { stream, awaits_restore: signal == HOLD_EARLY })),
+        BEGIN => drop(checks.try_send(stream)),
+        SURVEYED => open_gate(stream, stage, Stage::Surveyed).await,
+        COMPARED => open_gate(stream, stage, Stage::Compared).await,
+        _ => {}
+    }
+}
+
+/// Replies to a waiting pod once the server has reached the stage `until`.
+async fn open_gate(mut stream: TcpStream, mut stage: StageReceiver<Option<Stage>>, until: Stage) {
+    let is_reached = stage.wait_for(|reached| *reached >= Some(until)).await.is_ok();
+    if is_reached {
+        let _ = stream.write_u8(gate_signal(until)).await;
+    }
 }
 
 /// Waits for the next connection, and retries after errors.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_addons_core::job_failure::Failure;
-use bko_apps_addons_core::scratch::{self, Hold, Prove, Serve};
+use bko_apps_addons_core::scratch::{self, Gate, Hold, Prove, Serve, Stage};
 use bko_apps_core::api::DatabaseFindings;
 use bko_testkit::executable::executable;
 use bko_testkit::host::ROOM;
@@ -100,15 +100,35 @@ impl Scratch {
     /// The error is its termination message.
     pub(crate) async fn prove(&self, closed: SocketAddr) -> Result<()> {
         let (open, begin) = (vec![self.address(0)?], vec![self.address(1)?]);
-        let order = Prove { open, closed: vec![("the witness".into(), closed)], begin, patience_seconds: 2 };
+        let order =
+            Prove { open, closed: vec![("the witness".into(), closed)], begin, patience_seconds: 2, gate: None };
         let output = in_time("the proof", self.step(scratch::PROVE, &json!(order))?.output()).await??;
         ensure!(output.status.success(), "{}", Failure::decode(&std::fs::read_to_string(self.folder.join("pod"))?));
         Ok(())
     }
 
+    /// Starts the proof of an early pod: that of the command, or of an instance.
+    pub(crate) fn prove_at_gate(&self, until: Stage) -> Result<Child> {
+        let servers = vec![self.address(1)?];
+        let order = Prove {
+            open: servers.clone(),
+            closed: vec![("the witness".into(), self.address(3)?)],
+            begin: if until == Stage::Surveyed { servers.clone() } else { Vec::new() },
+            gate: Some(Gate { servers, until }),
+            ..Prove::default()
+        };
+        Ok(self.step(scratch::PROVE, &json!(order))?.spawn()?)
+    }
+
+    /// Starts the sidecar of a command.
+    pub(crate) fn hold(&self, awaits_restore: bool) -> Result<Child> {
+        let order = Hold { servers: vec![self.address(1)?], awaits_restore };
+        Ok(self.step(scratch::HOLD, &json!(order))?.spawn()?)
+    }
+
     /// Starts the pod of a command up to the command itself, and returns its sidecar.
     pub(crate) async fn begin(&self) -> Result<Child> {
-        let sidecar = self.step(scratch::HOLD, &json!(Hold { servers: vec![self.address(1)?] }))?.spawn()?;
+        let sidecar = self.hold(false)?;
         self.prove(self.address(3)?).await.map(|()| sidecar)
     }
 

@@ -42,6 +42,8 @@ pub(super) struct JobPod {
     pub(super) backup: Option<Backup>,
     /// For a pod that serves another: whether that client has finished.
     pub(super) has_served: bool,
+    /// For a scratch server: whether the restore has announced its end.
+    pub(super) is_announced: bool,
     name: String,
     fault: Option<(&'static str, Fault)>,
     /// The states of the containers that have exited.
@@ -173,6 +175,7 @@ impl State {
             created: second(),
             backup: None,
             has_served: false,
+            is_announced: false,
             name: format!("{}-{number}", job.name()),
             fault,
             exits: Vec::new(),

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bko_apps_addons_core::job_failure::{Failure, Reason};
+use bko_apps_addons_core::rehearsal_agent::{self, Prove, Stage};
 use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::api::label;
 use bko_simulation::{Kind, items, reach, require, text, violate};
@@ -17,10 +18,13 @@ use crate::kubelet::{Env, data};
 use crate::objects::Object;
 use crate::registry::Flavour;
 use crate::storage;
-use crate::world::State;
+use crate::world::{State, second};
 
 /// The termination message of a step that has succeeded, or `None` while it runs on.
 type StepResult = Result<Option<String>, Failure>;
+
+/// The least time that the restore of a rehearsal takes. The pod of its release command starts sooner.
+const RESTORE_SECONDS: i64 = 20;
 
 const RUNNING: StepResult = Ok(None);
 const DONE: StepResult = Ok(Some(String::new()));
@@ -41,7 +45,8 @@ impl State {
         let name = text(&container, "/name").to_owned();
         let mut step = Step { state: self, pod, job, container };
         match name.as_str() {
-            "install" | "bring" | "prove" | "0-prove" => DONE,
+            "install" | "bring" | "prove" => DONE,
+            "0-prove" => step.wait_at_gate(),
             "take" => step.dump_database(),
             "save" => step.send_volume(),
             "upload" | "back-up" => step.upload(),
@@ -57,7 +62,8 @@ impl State {
 
 impl Step<'_> {
     fn order(&self) -> Value {
-        let is_order = |variable: &&Value| [dump::job::ORDER, restic::job::ORDER].contains(&text(variable, "/name"));
+        let names = [dump::job::ORDER, restic::job::ORDER, rehearsal_agent::ORDER];
+        let is_order = |variable: &&Value| names.contains(&text(variable, "/name"));
         serde_json::from_str(text(items(&self.container["env"]).iter().find(is_order).unwrap(), "/value")).unwrap()
     }
 
@@ -146,7 +152,9 @@ impl Step<'_> {
         let is_up = |server: usize| self.state.data.pods[server].step()["name"] == "server";
         let is_rehearsal = self.job.value["metadata"]["labels"][label::REHEARSAL].is_string();
         // A rehearsal's restore starts beside its scratch server, and tries again until that is up.
-        if is_rehearsal && self.state.database_at(&url).is_none() && !self.connect(&url).is_ok_and(is_up) {
+        let is_done =
+            self.connect(&url).is_ok_and(is_up) && second() >= self.state.data.pods[self.pod].created + RESTORE_SECONDS;
+        if is_rehearsal && self.state.database_at(&url).is_none() && !is_done {
             return RUNNING;
         }
         let backup = self.state.data.pods[self.pod].backup.take().unwrap();
@@ -154,7 +162,9 @@ impl Step<'_> {
             self.write_disk(database, &backup);
         } else {
             let scratch_server = self.connect(&url)?;
-            self.state.data.pods[scratch_server].backup = Some(backup.clone());
+            let announces_end = self.order()["announcesEnd"] == true;
+            let scratch_server = &mut self.state.data.pods[scratch_server];
+            (scratch_server.backup, scratch_server.is_announced) = (Some(backup.clone()), announces_end);
         }
         Ok(Some(report(&backup)))
     }
@@ -172,6 +182,24 @@ impl Step<'_> {
         let Some(backup) = self.state.data.pods[server].backup.clone() else { return RUNNING };
         self.write_disk(self.state.volume_of(&self.job).unwrap(), &backup);
         self.state.data.pods[server].has_served = true;
+        DONE
+    }
+
+    /// Keeps the app's code of an early pod from starting until its scratch servers have reached a stage.
+    fn wait_at_gate(&self) -> StepResult {
+        let order: Prove = serde_json::from_value(self.order()).unwrap();
+        let Some(gate) = order.gate else { return DONE };
+        for address in &gate.servers {
+            let server = &self.state.data.pods[self.connect(&address.to_string())?];
+            let is_open = match gate.until {
+                Stage::Surveyed => server.is_announced,
+                Stage::Compared => server.has_served,
+            };
+            if !is_open {
+                reach(format!("a pod waits until the copy is {:?}", gate.until));
+                return RUNNING;
+            }
+        }
         DONE
     }
 

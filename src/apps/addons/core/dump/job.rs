@@ -72,6 +72,9 @@ pub struct Order {
     /// Whether the database is a MariaDB, and not a PostgreSQL.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_mariadb: bool,
+    /// For a restore into the scratch server of a rehearsal: its last statement reports its success there.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub announces_end: bool,
 }
 
 /// What is particular to the copy for a preview.

@@ -13,7 +13,7 @@ use super::planner::{Planner, RehearsedRelease, StepResult, fail, is_database};
 use super::server_pods::small_container;
 use super::servers::{self, Server};
 use crate::jobs::pod::order_variable;
-use crate::rehearsal_agent::{HOLD, Hold, ORDER, PROVE, Prove};
+use crate::rehearsal_agent::{Gate, HOLD, Hold, ORDER, PROVE, Prove, Stage};
 
 /// Creates the Secret that replaces the variables of a release's add-ons with those of the scratch servers.
 pub(super) fn ensure_variables(planner: &mut Planner<'_>, which: RehearsedRelease<'_>) -> StepResult {
@@ -46,12 +46,14 @@ fn ensure_own_settings(
 }
 
 /// Creates the Job called `part`, which runs `pod` during `step`. The pod needs the Secret of [`ensure_variables`].
+/// With a `gate`, the app's code waits until the databases' servers have reached that stage.
 pub(super) fn start(
     planner: &mut Planner<'_>,
     part: &str,
     step: RehearsalStep,
     which: RehearsedRelease<'_>,
     mut pod: PodSpec,
+    gate: Option<Stage>,
 ) -> StepResult {
     let servers = servers::all(planner)?;
     if !detach(&mut pod, which.release, planner.config) {
@@ -72,22 +74,34 @@ pub(super) fn start(
     app.env.get_or_insert_default().push(variable("SHPYRD_REHEARSAL", planner.rehearsal.spec.number));
 
     // The databases watch the locks of the new release command, and a sidecar reports its exit to them.
-    let databases = servers.iter().filter(|server| is_database(server.kind));
-    let watchers = Vec::from_iter(databases.map(Server::control).filter(|_| step == RehearsalStep::Migrate));
+    let databases = Vec::from_iter(servers.iter().filter(|server| is_database(server.kind)).map(Server::control));
+    let watchers = if step == RehearsalStep::Migrate { databases.clone() } else { Vec::new() };
     let init_containers = pod.init_containers.get_or_insert_default();
     if !watchers.is_empty() {
-        let sidecar = agent_container(planner, HOLD, order_variable(ORDER, &Hold { servers: watchers.clone() }));
+        let order = Hold { servers: watchers.clone(), awaits_restore: gate.is_some() };
+        let sidecar = agent_container(planner, HOLD, order_variable(ORDER, &order));
         init_containers.push(Container { restart_policy: Some("Always".into()), ..sidecar });
     }
 
     let open = servers.iter().map(Server::control).collect();
-    let order = Prove { open, closed: isolation::closed(planner, &servers), begin: watchers, ..Prove::default() };
+    let order = Prove {
+        open,
+        closed: isolation::closed(planner, &servers),
+        begin: watchers,
+        gate: gate.map(|until| Gate { servers: databases, until }),
+        ..Prove::default()
+    };
     let mut isolation_check = agent_container(planner, PROVE, order_variable(ORDER, &order));
     // An init container with the app's resources adds nothing to the pod's share of the quota.
     isolation_check.resources = app.resources.clone().or(isolation_check.resources);
     init_containers.push(isolation_check);
 
-    planner.ensure_job(part, pod, planner.step_timeout(step));
+    let longest_wait = match gate {
+        Some(Stage::Surveyed) => planner.step_timeout(RehearsalStep::Restore),
+        Some(Stage::Compared) => planner.step_timeout(RehearsalStep::Migrate),
+        None => 0,
+    };
+    planner.ensure_job(part, pod, longest_wait + planner.step_timeout(step), None);
     Ok(())
 }
 

@@ -76,7 +76,7 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult {
             Some(name) => instance(check.which.release, name).0,
             None => one_off(check.which.release, command.clone()).spec.unwrap_or_default(),
         };
-        app_pods::start(planner, &check.job_part(), RehearsalStep::Check, check.which, pod)?;
+        app_pods::start(planner, &check.job_part(), RehearsalStep::Check, check.which, pod, None)?;
         let (live, process) = (check.which.is_live, check.process.map(Into::into));
         planner.status.report.checks.push(CheckReport { live, process, passed: false, message: Some(PENDING.into()) });
     }

@@ -111,8 +111,7 @@ fn ensure_dump(planner: &mut Planner<'_>, name: &str, database: &Postgres) -> St
 pub(super) fn restore(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let mut progress = None;
     for (kind, name) in planner.addons() {
-        let is_restored = planner.status.report.databases.iter().any(|copy| copy.name == name);
-        let needs_dump = is_database(kind) && !is_restored;
+        let needs_dump = is_database(kind) && !is_restored(planner, name);
         match servers::find(planner, kind, name)? {
             Readiness::Starting(waiting) if needs_dump => {
                 progress = restore_early(planner, kind, name)?.or(progress).or(Some(waiting));
@@ -123,6 +122,11 @@ pub(super) fn restore(planner: &mut Planner<'_>) -> StepResult<StepState> {
         }
     }
     Ok(progress.map_or(StepState::Done, StepState::Waiting))
+}
+
+/// Whether the report has the finished copy of a database.
+pub(super) fn is_restored(planner: &Planner<'_>, name: &str) -> bool {
+    planner.status.report.databases.iter().any(|copy| copy.name == name)
 }
 
 /// Advances the restore into a server that is still starting. The Job downloads the dump meanwhile, and then tries to
@@ -138,7 +142,7 @@ fn restore_early<'a>(planner: &mut Planner<'a>, kind: AddonKind, name: &'a str) 
 }
 
 /// The Job that restores the dump of a database, unless it is being deleted.
-fn restore_job<'a>(planner: &Planner<'a>, name: &'a str) -> Option<ObservedJob<'a>> {
+pub(super) fn restore_job<'a>(planner: &Planner<'a>, name: &'a str) -> Option<ObservedJob<'a>> {
     let (_, pass) = planner.database_to_copy(name).ok()?;
     let found = DatabaseToCopy::job(&pass, &planner.observed.loads);
     found.filter(|observed| observed.job.metadata.deletion_timestamp.is_none())
@@ -148,7 +152,7 @@ fn restore_job<'a>(planner: &Planner<'a>, name: &'a str) -> Option<ObservedJob<'
 fn restore_dump<'a>(planner: &mut Planner<'a>, server: &Server<'a>) -> StepResult<Option<String>> {
     let name = server.name;
     let (to_copy, mut pass) = planner.database_to_copy(name)?;
-    let outcome = to_copy.load(&mut pass, &planner.observed.loads, server.url(planner));
+    let outcome = to_copy.load(&mut pass, &planner.observed.loads, server.url(planner), servers::have_gates(planner));
     for write in pass.plan.writes {
         // The Job is an ordinary restore, which still needs the priority and the deadline of a rehearsal.
         if let Write::Create(object) = &write

@@ -9,6 +9,7 @@ use bko_apps_core::render::rehearsal::command;
 use super::job_state::{self, Run};
 use super::planner::{Planner, RehearsedRelease, StepResult, StepState, is_database, objection};
 use super::{app_pods, limits, log_tail, servers};
+use crate::rehearsal_agent::Stage;
 use crate::rehearsal_report::format_millis;
 use crate::{jobs, rehearsal_agent};
 
@@ -23,12 +24,12 @@ const TIMEOUT_HINT: &str =
 const ROLES_HINT: &str = "the database copy only has the roles that row security policies name; if the command needs another role, make \
      it check pg_roles first, or deploy with `--rehearse=false`; the real database is unchanged";
 
-/// Creates the release command's Job. Returns false if the release has no such command.
-pub(super) fn start(planner: &mut Planner<'_>) -> StepResult<bool> {
+/// Creates the release command's Job, unless it exists. Returns false if the release has no such command.
+pub(super) fn start(planner: &mut Planner<'_>, gate: Option<Stage>) -> StepResult<bool> {
     let Some(pod) = command(planner.new) else { return Ok(false) };
     let which = RehearsedRelease { is_live: false, release: planner.new };
     app_pods::ensure_variables(planner, which)?;
-    app_pods::start(planner, JOB, RehearsalStep::Migrate, which, pod).map(|()| true)
+    app_pods::start(planner, JOB, RehearsalStep::Migrate, which, pod, gate).map(|()| true)
 }
 
 /// Waits for the release command and then for the findings of every copy, and records both in the report.

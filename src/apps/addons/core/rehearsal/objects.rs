@@ -64,7 +64,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Creates a Job in the project that runs `pod` once and without DNS, unless the Job exists.
-    pub(super) fn ensure_job(&mut self, part: &str, mut pod: PodSpec, deadline: i64) {
+    pub(super) fn ensure_job(&mut self, part: &str, mut pod: PodSpec, deadline: i64, annotation: Option<(&str, &str)>) {
         if self.job(part).is_some() {
             return;
         }
@@ -75,7 +75,11 @@ impl<'a> Planner<'a> {
         // Nothing listens at this address, so lookups fail at once and never leave the pod.
         pod.dns_policy = Some("None".into());
         pod.dns_config = Some(PodDNSConfig { nameservers: Some(vec!["127.0.0.1".into()]), ..PodDNSConfig::default() });
-        self.create_job(jobs::pod::job(self.metadata(part), pod, deadline, None), deadline);
+        let mut metadata = self.metadata(part);
+        if let Some((key, value)) = annotation {
+            metadata.set_annotation(key, value);
+        }
+        self.create_job(jobs::pod::job(metadata, pod, deadline, None), deadline);
     }
 
     /// Creates an immutable Secret in the project, unless it exists.

@@ -31,7 +31,8 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let differs = |live: &&Release| report.migration.is_some() && !copies::have_same_migration(live, planner.new);
     let Some(live) = planner.live.filter(|_| all_passed).filter(differs) else { return Ok(StepState::Done) };
     let Some(pod) = command(live) else { return Ok(StepState::Done) };
-    app_pods::start(planner, JOB, RehearsalStep::Check, RehearsedRelease { is_live: true, release: live }, pod)?;
+    let which = RehearsedRelease { is_live: true, release: live };
+    app_pods::start(planner, JOB, RehearsalStep::Check, which, pod, None)?;
     let (process, message) = (Some(RELEASE.into()), Some(format!("{NO_RESULT} yet")));
     planner.status.report.checks.push(CheckReport { live: true, process, passed: false, message });
     Ok(StepState::Waiting(PROGRESS.into()))

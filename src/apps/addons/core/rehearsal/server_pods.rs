@@ -9,8 +9,8 @@ use bko_apps_core::quantity::Amounts;
 use bko_workload::parts::{self, empty_dir, mount, strings};
 use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
 
-use super::planner::{Planner, StepResult, fail, no_copy};
-use super::servers::{self, S3_KEY_ID, S3_PORT};
+use super::planner::{Planner, StepResult, fail, is_database, no_copy};
+use super::servers::{self, GATES, S3_KEY_ID, S3_PORT};
 use crate::jobs::pod::{USER, order_variable, tcp_probe};
 use crate::rehearsal_agent::{FOLDER, ORDER, PASSWORD, SERVE};
 use crate::size::{MI, requirements};
@@ -33,7 +33,7 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult {
             AddonKind::Redis => redis_pod(planner, name)?,
             AddonKind::ObjectBucket => bucket_pod(planner, name),
         };
-        planner.ensure_job(&servers::job_part(kind, name), pod, deadline);
+        planner.ensure_job(&servers::job_part(kind, name), pod, deadline, is_database(kind).then_some((GATES, "true")));
     }
     Ok(())
 }

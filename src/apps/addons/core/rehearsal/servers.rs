@@ -19,6 +19,9 @@ use crate::jobs::state::{ObservedJob, State, Timeouts};
 use crate::postgres::OWNER;
 use crate::{bucket, rehearsal_agent};
 
+/// The annotation of a database's server Job whose agent opens gates. An older agent, in a rehearsal that began before
+/// an upgrade, does not know their signals.
+pub(super) const GATES: &str = "shpyrd.io/gates";
 /// The access key ID of the scratch server of a bucket.
 pub(super) const S3_KEY_ID: &str = "rehearsal";
 /// The port of the scratch server of a bucket.
@@ -60,6 +63,14 @@ pub(super) fn control_port(kind: AddonKind) -> u16 {
 pub(super) fn job_part(kind: AddonKind, name: &str) -> String {
     let word = if kind == AddonKind::ObjectBucket { "bucket".into() } else { kind.container() };
     format!("{word}-{name}")
+}
+
+/// Whether the servers of all databases can keep a pod waiting that has started early.
+pub(super) fn have_gates(planner: &Planner<'_>) -> bool {
+    planner.databases().into_iter().all(|name| {
+        let job = planner.job(&job_part(AddonKind::Postgres, name));
+        job.is_some_and(|job| job.metadata.annotation(GATES) == Some("true"))
+    })
 }
 
 impl Server<'_> {

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::planner::{Log, Observed, Plan, Planner, StepResult, StepState, Stop, fail};
-use super::{checks, copies, isolation, job_state, migration, restart, server_pods};
+use super::{checks, copies, head_start, isolation, job_state, migration, restart, server_pods};
 use crate::jobs;
 use crate::pass::Write;
 
@@ -82,6 +82,7 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
         _ => checks::follow(planner)?,
     };
     if let StepState::Waiting(progress) = state {
+        head_start::plan(planner, step);
         return Ok(Some(progress));
     }
     let next = begin_next(planner, step)?;
@@ -97,7 +98,7 @@ fn begin_next(planner: &mut Planner<'_>, finished: RehearsalStep) -> StepResult<
     } else if finished == RehearsalStep::Backup {
         server_pods::start(planner)?;
         RehearsalStep::Restore
-    } else if finished == RehearsalStep::Restore && migration::start(planner)? {
+    } else if finished == RehearsalStep::Restore && migration::start(planner, None)? {
         RehearsalStep::Migrate
     } else {
         checks::start(planner)?;

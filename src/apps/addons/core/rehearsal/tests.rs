@@ -5,11 +5,13 @@ mod world;
 use bko_apps_core::api::RehearsalPhase::{Failed, Held, Passed, Pending, Running};
 use bko_apps_core::api::{RehearsalStep, annotation};
 use bko_apps_core::render::rehearsal::PORTS;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::world::{World, read};
+use crate::dump::job::Order;
 use crate::job_failure::{Failure, Reason};
-use crate::rehearsal_agent::Prove;
+use crate::rehearsal_agent::{Gate, Hold, Prove, Stage};
 use crate::rehearsal_report;
 
 fn names(world: &World, kind: &str) -> Vec<String> {
@@ -18,6 +20,20 @@ fn names(world: &World, kind: &str) -> Vec<String> {
 
 fn has_job(world: &World, prefix: &str) -> bool {
     names(world, "Job").iter().any(|name| name.starts_with(prefix))
+}
+
+/// The order of one of our init containers in a pod.
+fn order<T: DeserializeOwned>(world: &mut World, pod: &str, container: &str) -> T {
+    let containers = world.get("Pod", pod)["spec"]["initContainers"].as_array().unwrap();
+    let found = containers.iter().find(|one| one["name"] == container).unwrap();
+    serde_json::from_str(found["env"][0]["value"].as_str().unwrap()).unwrap()
+}
+
+/// The stage for which a pod waits at the server of the database.
+fn gate(world: &mut World, pod: &str) -> Option<Stage> {
+    let Gate { servers, until } = order::<Prove>(world, pod, "0-prove").gate?;
+    assert_eq!(json!(servers), json!(["10.0.0.1:5433"]));
+    Some(until)
 }
 
 /// It has failed for this reason, with these words, and has left nothing.
@@ -181,6 +197,54 @@ fn the_restore_starts_beside_its_server_unless_that_is_slow() {
     world.get("Pod", SERVER)["status"] = json!({"phase": "Pending"});
     world.settle();
     assert!(!has_job(&world, "rehearsal-"), "the server has no address");
+}
+
+#[test]
+fn the_command_waits_at_a_gate_once_the_servers_are_ready_and_the_restore_has_a_node() {
+    let mut world = World::new();
+    world.settle();
+    assert!(!has_job(&world, "r3-command") && !names(&world, "Secret").contains(&"r3-new".into()));
+    world.get("Pod", "rehearsal-")["spec"]["nodeName"] = Value::Null;
+    world.start_servers();
+    assert!(!has_job(&world, "r3-command"));
+    world.get("Pod", "rehearsal-")["spec"]["nodeName"] = json!("node");
+    world.settle();
+    assert_eq!(gate(&mut world, "r3-command"), Some(Stage::Surveyed));
+    assert!(order::<Hold>(&mut world, "r3-command", "0-hold").awaits_restore);
+    assert!(order::<Order>(&mut world, "rehearsal-", "fetch").announces_end);
+    assert_eq!(world.get("Job", "r3-command")["spec"]["activeDeadlineSeconds"], 7200 + 2400);
+    world.wait(31);
+    assert!(has_job(&world, "r3-command") && world.status().step == Some(RehearsalStep::Restore));
+
+    world.end("rehearsal-", 1);
+    has_failed(&world, "NoCopy", "the database db cannot be copied");
+    assert!(world.status().report.migration.is_none());
+}
+
+#[test]
+fn an_early_command_without_a_node_starts_again_after_the_restore() {
+    let mut world = World::new();
+    world.start_servers();
+    world.get("Pod", "r3-command")["spec"]["nodeName"] = Value::Null;
+    world.wait(30);
+    assert!(has_job(&world, "r3-command"));
+    world.wait(1);
+    assert!(!has_job(&world, "r3-command"));
+    world.restore();
+    assert_eq!((gate(&mut world, "r3-command"), world.status().step), (None, Some(RehearsalStep::Migrate)));
+    assert!(!order::<Hold>(&mut world, "r3-command", "0-hold").awaits_restore);
+}
+
+#[test]
+fn no_pod_starts_early_beside_a_server_from_before_an_upgrade() {
+    let mut world = World::new();
+    world.settle();
+    world.get("Job", "r3-postgres-db")["metadata"]["annotations"] = json!({});
+    world.made.retain(|one| one["metadata"]["namespace"] == world::PROJECT);
+    world.start_servers();
+    assert!(!has_job(&world, "r3-command") && !order::<Order>(&mut world, "rehearsal-", "fetch").announces_end);
+    world.restore();
+    assert_eq!(gate(&mut world, "r3-command"), None);
 }
 
 #[test]

@@ -94,10 +94,11 @@ impl DatabaseToCopy<'_> {
     }
 
     /// Advances the restore into the server at `url`. The Job gets no credentials for the real database.
-    pub(crate) fn load(&self, pass: &mut Pass<'_>, jobs: &Jobs, url: String) -> Load {
+    pub(crate) fn load(&self, pass: &mut Pass<'_>, jobs: &Jobs, url: String, announces_end: bool) -> Load {
         let outcome = self.task(pass).and_then(|task| self.scrubbed(pass, task)).and_then(|mut task| {
             task.files.extend([(URL.to_owned(), url), (CA.to_owned(), String::new())]);
             task.order.reader = Some(task::READER.into());
+            task.order.announces_end = announces_end;
             jobs.run(pass, &task, true)
         });
         match outcome {

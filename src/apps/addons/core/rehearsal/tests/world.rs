@@ -102,11 +102,15 @@ impl World {
         world
     }
 
-    pub(super) fn restore(&mut self) {
+    pub(super) fn start_servers(&mut self) {
         self.settle();
         for name in ["r3-postgres-db", "r3-redis-cache", "r3-bucket-files"] {
             self.run(name, true);
         }
+    }
+
+    pub(super) fn restore(&mut self) {
+        self.start_servers();
         let report = json!(Report { name: "20260101-020000".into(), ..Report::default() }).to_string();
         self.set("rehearsal-", json!({"terminated": {"exitCode": 0, "message": report}}), false);
     }
@@ -209,6 +213,7 @@ impl World {
                     let mut pod = json!({"kind": "Pod", "metadata": object["metadata"]});
                     pod["metadata"]["ownerReferences"] = json!([{"uid": name}]);
                     pod["spec"] = object["spec"]["template"]["spec"].clone();
+                    pod["spec"]["nodeName"] = json!("node");
                     pod["status"] = json!({"podIP": format!("10.0.0.{}", self.made.len())});
                     self.made.push(pod);
                 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::assert_writes;
-use crate::tests::fixtures::{PROJECT, Scenario, customised_folder_config, s3_config};
+use crate::tests::fixtures::{BACKUPS, PROJECT, Scenario, customised_folder_config, s3_config};
 
 #[test]
 fn a_rehearsal_runs_every_step_and_deletes_its_objects() {
@@ -15,6 +15,9 @@ fn a_rehearsal_runs_every_step_and_deletes_its_objects() {
     scenario.start_rehearsal_servers();
     assert_writes("rehearsal_2_restore", &mut scenario);
 
+    // The release command's pod starts early once the restore has a node.
+    scenario.pod(BACKUPS, "rehearsal-")["spec"]["nodeName"] = json!("node");
+    scenario.settle();
     scenario.finish_rehearsal_restore();
     assert_writes("rehearsal_3_migration", &mut scenario);
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bko_apps_addons_core::job_failure::Failure;
+use bko_apps_addons_core::rehearsal_agent::Stage;
 use bko_simulation::{Call, Kind, announce, items, now, say, text};
 use serde_json::{Value, json};
 
@@ -42,8 +43,8 @@ pub(super) struct JobPod {
     pub(super) backup: Option<Backup>,
     /// For a pod that serves another: whether that client has finished.
     pub(super) has_served: bool,
-    /// For a scratch server: whether the restore has announced its end.
-    pub(super) is_announced: bool,
+    /// For a scratch server: the last stage that it has reached.
+    pub(super) stage: Option<Stage>,
     name: String,
     fault: Option<(&'static str, Fault)>,
     /// The states of the containers that have exited.
@@ -124,10 +125,10 @@ impl State {
         in_namespace.map(JobPod::object).filter(|pod| call.selects(pod)).collect()
     }
 
-    /// The log of one of these pods. A scratch server prints its findings after the release command, and has none.
+    /// The log of one of these pods. A scratch server prints its findings after its comparison, and has none.
     pub(crate) fn data_log(&self, name: &str) -> Option<String> {
         let pod = self.data.pods.iter().find(|pod| pod.name == name)?;
-        Some(if pod.has_served { "{}\n" } else { "" }.into())
+        Some(if pod.stage == Some(Stage::Compared) { "{}\n" } else { "" }.into())
     }
 
     pub(super) fn run_data_jobs(&mut self) {
@@ -175,7 +176,7 @@ impl State {
             created: second(),
             backup: None,
             has_served: false,
-            is_announced: false,
+            stage: None,
             name: format!("{}-{number}", job.name()),
             fault,
             exits: Vec::new(),

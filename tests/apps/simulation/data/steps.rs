@@ -9,7 +9,7 @@ use bko_apps_addons_core::job_failure::{Failure, Reason};
 use bko_apps_addons_core::rehearsal_agent::{self, Prove, Stage};
 use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::api::label;
-use bko_simulation::{Kind, items, reach, require, text, violate};
+use bko_simulation::{Kind, items, percent, reach, require, text, violate};
 use serde_json::{Value, json};
 
 use super::pods::Phase;
@@ -54,7 +54,7 @@ impl State {
             "restore" => step.restore_database(),
             "serve" => step.serve_backup(),
             "fill" => step.restore_volume(),
-            "server" => RUNNING,
+            "server" => step.serve_copy(),
             process => step.run_app(process),
         }
     }
@@ -164,7 +164,8 @@ impl Step<'_> {
             let scratch_server = self.connect(&url)?;
             let announces_end = self.order()["announcesEnd"] == true;
             let scratch_server = &mut self.state.data.pods[scratch_server];
-            (scratch_server.backup, scratch_server.is_announced) = (Some(backup.clone()), announces_end);
+            scratch_server.backup = Some(backup.clone());
+            scratch_server.stage = announces_end.then_some(Stage::Surveyed);
         }
         Ok(Some(report(&backup)))
     }
@@ -185,17 +186,22 @@ impl Step<'_> {
         DONE
     }
 
+    /// Runs a scratch server, which compares the rows some time after the release command.
+    fn serve_copy(&mut self) -> StepResult {
+        let server = &mut self.state.data.pods[self.pod];
+        if server.has_served && percent(50) {
+            server.stage = Some(Stage::Compared);
+        }
+        RUNNING
+    }
+
     /// Keeps the app's code of an early pod from starting until its scratch servers have reached a stage.
     fn wait_at_gate(&self) -> StepResult {
         let order: Prove = serde_json::from_value(self.order()).unwrap();
         let Some(gate) = order.gate else { return DONE };
         for address in &gate.servers {
             let server = &self.state.data.pods[self.connect(&address.to_string())?];
-            let is_open = match gate.until {
-                Stage::Surveyed => server.is_announced,
-                Stage::Compared => server.has_served,
-            };
-            if !is_open {
+            if server.stage < Some(gate.until) {
                 reach(format!("a pod waits until the copy is {:?}", gate.until));
                 return RUNNING;
             }
@@ -215,6 +221,8 @@ impl Step<'_> {
         let server = self.connect(url)?;
         let server = &mut self.state.data.pods[server];
         require(server.backup.is_some(), "a rehearsal runs on an empty copy");
+        let is_comparing = server.has_served && server.stage != Some(Stage::Compared);
+        require(!is_comparing, "a rehearsal uses a copy before it is compared");
         server.has_served |= process == "release";
         let image = text(&self.container, "/image");
         match (process, Flavour::of(image)) {

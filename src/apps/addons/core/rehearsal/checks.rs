@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::job_state::{self, Run};
 use super::planner::{Planner, RehearsedRelease, StepResult, StepState, health_timeout, objection};
 use super::{app_pods, log_tail, rollback, servers};
+use crate::rehearsal_agent::Stage;
 use crate::rehearsal_report::{format_millis, is_rollback};
 
 /// The status message while the checks run.
@@ -63,6 +64,20 @@ fn all<'a>(planner: &Planner<'a>, is_wanted: impl Fn(&Check<'a>) -> bool) -> Vec
 
 /// Creates the Job of each check, and lists the check in the report as pending.
 pub(super) fn start(planner: &mut Planner<'_>) -> StepResult {
+    for check in ensure_jobs(planner, None)? {
+        let (live, process) = (check.which.is_live, check.process.map(Into::into));
+        planner.status.report.checks.push(CheckReport { live, process, passed: false, message: Some(PENDING.into()) });
+    }
+    Ok(())
+}
+
+/// Creates the Job of each check with a pod that waits until the copies are compared. The report is not changed.
+pub(super) fn start_early(planner: &mut Planner<'_>) -> StepResult {
+    ensure_jobs(planner, Some(Stage::Compared)).map(drop)
+}
+
+/// Creates the Jobs that do not exist yet, and returns all checks.
+fn ensure_jobs<'a>(planner: &mut Planner<'a>, gate: Option<Stage>) -> StepResult<Vec<Check<'a>>> {
     let command = &planner.rehearsal.spec.settings.command;
     let app = planner.observed.project.app.clone().unwrap_or_default();
     for which in planner.rehearsed_releases() {
@@ -71,16 +86,14 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult {
     let checks = all(planner, |check| {
         check.process.map_or(!command.is_empty(), |name| lasting(&app, check.which.release).contains(&name))
     });
-    for check in checks {
+    for check in &checks {
         let pod = match check.process {
             Some(name) => instance(check.which.release, name).0,
             None => one_off(check.which.release, command.clone()).spec.unwrap_or_default(),
         };
-        app_pods::start(planner, &check.job_part(), RehearsalStep::Check, check.which, pod, None)?;
-        let (live, process) = (check.which.is_live, check.process.map(Into::into));
-        planner.status.report.checks.push(CheckReport { live, process, passed: false, message: Some(PENDING.into()) });
+        app_pods::start(planner, &check.job_part(), RehearsalStep::Check, check.which, pod, gate)?;
     }
-    Ok(())
+    Ok(checks)
 }
 
 /// Waits until every check has a result or the new release has failed. Then records the results, and goes on to the

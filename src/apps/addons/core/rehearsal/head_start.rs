@@ -9,7 +9,7 @@ use bko_apps_core::api::RehearsalStep;
 use bko_workload::fields::node_name;
 
 use super::planner::{Planner, StepResult};
-use super::{copies, migration, servers};
+use super::{checks, copies, migration, servers};
 use crate::jobs;
 use crate::jobs::state::ObservedJob;
 use crate::rehearsal_agent::Stage;
@@ -23,8 +23,13 @@ const LAST_SECOND_WITHOUT_NODE: i64 = 30;
 /// Plans the head start for what follows `waiting`. That step must be unfinished, since a Job that is planned here is
 /// not found in the same pass.
 pub(super) fn plan(planner: &mut Planner<'_>, waiting: RehearsalStep) {
-    if waiting == RehearsalStep::Restore && servers::have_gates(planner) {
-        plan_command(planner);
+    // Findings never fail a rehearsal, so the checks are certain to follow. Their pods disturb no lock time any more.
+    let has_migrated = planner.status.report.migration.as_ref().is_some_and(|run| run.exit_code == Some(0));
+    match waiting {
+        _ if !servers::have_gates(planner) => {}
+        RehearsalStep::Restore => plan_command(planner),
+        RehearsalStep::Migrate if has_migrated => attempt(planner, checks::start_early),
+        _ => {}
     }
 }
 

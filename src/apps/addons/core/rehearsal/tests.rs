@@ -245,6 +245,32 @@ fn no_pod_starts_early_beside_a_server_from_before_an_upgrade() {
     assert!(!has_job(&world, "r3-command") && !order::<Order>(&mut world, "rehearsal-", "fetch").announces_end);
     world.restore();
     assert_eq!(gate(&mut world, "r3-command"), None);
+    world.end("r3-command", 0);
+    assert!(!has_job(&world, "r3-new-web"));
+}
+
+#[test]
+fn the_checks_wait_at_a_gate_during_the_comparison_if_the_command_has_succeeded() {
+    let mut world = World::migrating();
+    assert!(!has_job(&world, "r3-new-web"));
+    world.end("r3-command", 0);
+    assert_eq!((world.status().step, world.status().report.checks.len()), (Some(RehearsalStep::Migrate), 0));
+    for pod in ["r3-new-web", "r3-live-web"] {
+        assert_eq!(gate(&mut world, pod), Some(Stage::Compared));
+        let proof: Prove = order(&mut world, pod, "0-prove");
+        assert_eq!((proof.begin.len(), proof.open.len(), proof.closed.len()), (0, 3, 5));
+    }
+    world.findings = Some(json!({"millis": 1234}));
+    world.run("r3-new-web", true);
+    world.run("r3-live-web", true);
+    world.wait(7);
+    assert_eq!(gate(&mut world, "r3-live-release"), None);
+    world.end("r3-live-release", 0);
+    assert_eq!((world.rehearsal.phase(), world.status().report.checks.len(), world.made.len()), (Passed, 3, 0));
+
+    let mut world = World::migrating();
+    world.end("r3-command", 1);
+    assert!(world.rehearsal.phase() == Running && !has_job(&world, "r3-new-web"));
 }
 
 #[test]

@@ -174,11 +174,12 @@ fn query<'a>(
         None => NULL.to_string(),
     };
     let (digests, table) = (Vec::from_iter(columns.map(digest)).join(", "), &table.sql_name);
-    let key = Vec::from_iter(key.flatten().map(canonical_text)).join(", ");
-    if key.is_empty() {
-        return format!("SELECT 0::int8, ARRAY[{digests}]::int4[] FROM ONLY {table}");
-    }
-    let key = format!("hashtextextended(ARRAY[{key}]::text, 0)");
+    let key = match Vec::from_iter(key.flatten().map(canonical_text)).as_slice() {
+        [] => return format!("SELECT 0::int8, ARRAY[{digests}]::int4[] FROM ONLY {table}"),
+        // This is computed for every row of a sampled table, and an array is slow. A migration may set a key to NULL.
+        [column] => format!("coalesce(hashtextextended({column}, 0), 0)"),
+        columns => format!("hashtextextended(ARRAY[{}]::text, 0)", columns.join(", ")),
+    };
     let filter = if step > 1 { format!(" WHERE {key} % {step} = 0") } else { String::new() };
     format!("SELECT {key}, ARRAY[{digests}]::int4[] FROM ONLY {table}{filter}")
 }
@@ -230,6 +231,19 @@ async fn scan(client: &Client, query: &str, visit: Visitor<'_>) -> Result<bool, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_key_of_several_columns_is_hashed_as_an_array() {
+        let table = Table { sql_name: "t".into(), ..Table::default() };
+        let columns = ["a", "b"].map(|name| Column { name: name.into(), ..Column::default() });
+        for (width, key) in [
+            (1, r#"coalesce(hashtextextended(("a"::text) COLLATE "C", 0), 0)"#),
+            (2, r#"hashtextextended(ARRAY[("a"::text) COLLATE "C", ("b"::text) COLLATE "C"]::text, 0)"#),
+        ] {
+            let found = query(&table, columns[..width].iter().map(Some), std::iter::empty(), 7);
+            assert_eq!(found, format!("SELECT {key}, ARRAY[]::int4[] FROM ONLY t WHERE {key} % 7 = 0"));
+        }
+    }
 
     #[test]
     fn small_tables_are_read_completely_and_all_fit_the_budget() {

@@ -5,6 +5,7 @@
 //! time, so the steps after a write read again: the status must show the daemon as
 //! it is then, and [`scale`] must notice a build that arrives meanwhile.
 
+mod announce;
 mod apply;
 pub mod caches;
 mod cold_starts;
@@ -332,6 +333,7 @@ async fn reconcile(project: &BuildProject, ctx: &Controller) -> Result<Option<Du
     let volume = Box::pin(ctx.keep_volume(&valid)).await;
     let tolerate_for = ctx.report(&valid, scaled.replicas, fault).await?;
     let clones = Box::pin(ctx.fan_out(&valid)).await?;
+    Box::pin(ctx.announce(&valid)).await;
     let again = [pass::next_change(project, &ctx.settings, now), scaled.again, budget, volume, tolerate_for, clones];
     Ok(again.into_iter().flatten().min())
 }

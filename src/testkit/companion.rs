@@ -17,6 +17,7 @@ pub struct Builds(Arc<Mutex<ScriptedBuilds>>);
 #[derive(Default)]
 struct ScriptedBuilds {
     active: Vec<&'static str>,
+    has_started: bool,
     used_gi: Option<u64>,
     /// For how long the daemon has been idle, and the bytes of memory that it holds.
     rest: Option<(Duration, u64)>,
@@ -28,6 +29,15 @@ impl Builds {
     /// These run from now on.
     pub fn set(&self, references: &[&'static str]) {
         self.lock().active = references.to_vec();
+    }
+
+    /// From now on a daemon serves before it is reported.
+    pub fn start_early(&self) {
+        self.lock().has_started = true;
+    }
+
+    fn has_started(&self) -> bool {
+        self.lock().has_started
     }
 
     /// So many of the cache's 60 GiB are used from now on.
@@ -80,9 +90,10 @@ impl Companion {
     /// Listens at a played pod's address.
     pub async fn start(address: &str, builds: Builds) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((address, 8080)).await?;
-        let cache = builds.clone();
+        let (cache, start) = (builds.clone(), builds.clone());
         let app = Router::new()
             .route("/builds", get(move || async move { Json(builds.told()) }))
+            .route("/started", get(move || async move { Json(start.has_started()) }))
             .route("/usage", get(move || async move { Json(cache.usage()) }));
         Ok(Self { _server: Task::spawn(axum::serve(listener, app).into_future()) })
     }

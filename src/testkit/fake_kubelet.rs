@@ -141,6 +141,24 @@ impl FakeKubelet {
         tokio::time::timeout(limit, wait).await.map_err(|_| Late(format!("pod \"{pod}\" is ready")).into())
     }
 
+    /// Reports a pod whose sidecar runs and whose containers are about to start. The kubelet must stay switched off.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn initialize(&self, name: &str) -> anyhow::Result<()> {
+        let pod = self.shared.pods.get(name).await?;
+        let address = self.shared.place(&pod).await?;
+        let mut status = status(&pod, &address);
+        (status["phase"], status["conditions"]) = (json!("Pending"), conditions(false));
+        for container in status["containerStatuses"].as_array_mut().into_iter().flatten() {
+            container["state"] = json!({"waiting": {"reason": "PodInitializing"}});
+            (container["ready"], container["started"]) = (json!(false), json!(false));
+        }
+        let status = Patch::Strategic(json!({"status": status}));
+        self.shared.pods.patch_status(name, &PatchParams::default(), &status).await?;
+        Ok(())
+    }
+
     /// Makes a Ready pod unready, as a failing probe would.
     ///
     /// # Errors
@@ -196,7 +214,8 @@ impl Shared {
         }
     }
 
-    async fn make_ready(&self, pod: &Pod) -> anyhow::Result<()> {
+    /// Binds a pod and starts its companion. Returns its address.
+    async fn place(&self, pod: &Pod) -> anyhow::Result<String> {
         let (name, address) = (pod.name_any(), next_address());
         if pod.spec.as_ref().is_none_or(|spec| spec.node_name.is_none()) {
             let binding: Binding = serde_json::from_value(json!({
@@ -211,8 +230,13 @@ impl Shared {
         let sidecars = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
         if sidecars.into_iter().any(|container| container.name == "companion") {
             let companion = Companion::start(&address, self.builds.clone()).await.context("playing the companion")?;
-            self.companions.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone(), companion);
+            self.companions.lock().unwrap_or_else(PoisonError::into_inner).insert(name, companion);
         }
+        Ok(address)
+    }
+
+    async fn make_ready(&self, pod: &Pod) -> anyhow::Result<()> {
+        let (name, address) = (pod.name_any(), self.place(pod).await?);
         let at = Instant::now();
         let status = json!({"status": status(pod, &address)});
         self.pods.patch_status(&name, &PatchParams::default(), &Patch::Strategic(status)).await?;

@@ -145,7 +145,7 @@ impl<'a> Installation<'a> {
         status_and_json(self.http.request(request).await?).await
     }
 
-    /// Routes a build; the daemon is ready when this returns.
+    /// Routes a build. The daemon serves through the gateway when this returns, but its pod may not be ready yet.
     pub async fn route(&self, body: &Value) -> anyhow::Result<Route> {
         let begun = Instant::now();
         let (status, answer) = self.post("/route", body).await?;

@@ -206,6 +206,11 @@ impl Daemon {
         *bko_runtime::lock(&self.handed) = Some(Arc::new(files));
     }
 
+    /// Whether a `postStart` hook has handed its files over, which it does after it has started the guard.
+    pub(super) fn is_handed_over(&self) -> bool {
+        bko_runtime::lock(&self.handed).is_some()
+    }
+
     /// The builds of the daemon; finished ones only with `history`.
     ///
     /// # Errors

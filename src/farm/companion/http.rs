@@ -15,6 +15,7 @@ use prometheus_client::registry::Registry;
 use serde::Serialize;
 use tokio::sync::watch;
 
+use super::daemon::Daemon;
 use super::upkeep::Sample;
 use super::watch::Watch;
 
@@ -26,6 +27,8 @@ const STALE: Duration = Duration::from_secs(10);
 pub struct Sources {
     /// The daemon and the gate.
     pub watch: Watch,
+    /// The daemon, for what its hook has handed over. No endpoint calls it.
+    pub daemon: Daemon,
     /// The volume.
     pub samples: watch::Receiver<Option<Sample>>,
     /// The size of the cache, once it has been measured.
@@ -43,6 +46,7 @@ pub fn router(sources: Sources) -> Router {
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
+        .route("/started", get(started))
         .route("/livez", get(livez))
         .route("/usage", get(usage))
         .route("/builds", get(builds))
@@ -53,6 +57,11 @@ pub fn router(sources: Sources) -> Router {
 async fn readyz(State(sources): State<Sources>) -> Response {
     let watch = &sources.watch;
     verdict(observation::unready(&watch.observation(), watch.gate(), &sources.snapshotters))
+}
+
+/// `/readyz` can pass before the hook has started the guard, since the kubelet probes only after the hook.
+async fn started(State(Sources { watch, daemon, snapshotters, .. }): State<Sources>) -> Json<bool> {
+    Json(daemon.is_handed_over() && observation::unready(&watch.observation(), watch.gate(), &snapshotters).is_none())
 }
 
 async fn livez(State(sources): State<Sources>) -> Response {

@@ -262,6 +262,7 @@ fn begin(
     let sizing = cache_size::measure(daemon.clone(), watch.clone(), publish_size);
     let sources = http::Sources {
         watch: watch.clone(),
+        daemon: daemon.clone(),
         samples,
         cache_size,
         registry: Arc::new(registry),

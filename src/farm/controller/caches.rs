@@ -281,11 +281,9 @@ impl Caches {
         }
     }
 
-    /// Whether a build can be sent to the daemon now.
-    pub fn daemon(&self, key: &ProjectKey) -> DaemonState {
-        let Some(project) = self.project(key.as_str()) else {
-            return DaemonState::Starting("waiting for the project".to_owned());
-        };
+    /// What the caches hold of a daemon, and what follows from that; `None` without its project.
+    fn availability(&self, key: &ProjectKey) -> Option<(availability::Observed, Step)> {
+        let project = self.project(key.as_str())?;
         let hints = self.hints().get(key.as_str()).cloned().unwrap_or_default();
         let observed = availability::Observed {
             set: self.stateful_set(key, &project.metadata),
@@ -295,7 +293,21 @@ impl Caches {
             hints,
             project,
         };
-        match availability::decide_with(&observed, self.unschedulable, self.volume_wait, self.clock.now()) {
+        let step = availability::decide_with(&observed, self.unschedulable, self.volume_wait, self.clock.now());
+        Some((observed, step))
+    }
+
+    /// Whether the daemon serves through the gateway, though the kubelet has not reported it yet.
+    pub(super) fn is_announced(&self, key: &ProjectKey) -> bool {
+        self.availability(key).is_some_and(|(observed, step)| availability::is_announced(&observed, &step))
+    }
+
+    /// Whether a build can be sent to the daemon now.
+    pub fn daemon(&self, key: &ProjectKey) -> DaemonState {
+        let Some((_, step)) = self.availability(key) else {
+            return DaemonState::Starting("waiting for the project".to_owned());
+        };
+        match step {
             Step::Wait(why) => DaemonState::Starting(why.to_owned()),
             Step::NoteFault(id, fault) => first_seen(&mut self.faults(), key.as_str(), id, fault, Instant::now()),
             Step::ClearFault(state) => {

@@ -17,6 +17,8 @@ pub(super) struct Dedup {
     told: HashMap<String, HashMap<String, String>>,
     /// The last reported loss of a cache.
     lost: HashMap<String, Timestamp>,
+    /// The uid of the last pod whose start was waited for.
+    started: HashMap<String, String>,
     /// Projects whose changed template waits for builds.
     held: HashSet<String>,
     /// What our own last write made of a disruption budget (there or not), and when.
@@ -63,6 +65,11 @@ impl Dedup {
     /// Whether the loss of a cache still has to be reported, by the same rule as container exits.
     pub(super) fn is_new_loss(&mut self, key: &str, at: Timestamp, begun: Timestamp) -> bool {
         self.lost.insert(key.to_owned(), at) != Some(at) && at >= begun
+    }
+
+    /// Whether no pass has waited for this pod to start yet.
+    pub(super) fn is_new_pod(&mut self, key: &str, uid: &str) -> bool {
+        self.started.insert(key.to_owned(), uid.to_owned()).as_deref() != Some(uid)
     }
 
     /// Notes whether a roll is held; returns how many are in all.
@@ -124,6 +131,7 @@ impl Dedup {
         self.quiet.remove(key);
         self.told.remove(key);
         self.lost.remove(key);
+        self.started.remove(key);
         self.budgets.remove(key);
         self.created.remove(key);
         self.hold(key, false)
@@ -162,6 +170,12 @@ mod tests {
         assert!(!memory.is_new_loss("p1", at(15), at(10)));
         memory.forget("p1");
         assert!(memory.is_new_loss("p1", at(15), at(10)));
+    }
+
+    #[test]
+    fn the_start_of_each_pod_is_waited_for_once() {
+        let mut memory = Dedup::default();
+        assert_eq!(["a", "a", "b"].map(|uid| memory.is_new_pod("p1", uid)), [true, false, true]);
     }
 
     #[test]

@@ -423,6 +423,9 @@ impl Provisioner for Farm {
         let (came, begun) = (self.settings.clock.now(), Instant::now());
         let deadline = begun + budget;
         let notify = self.view.listen(key.as_str());
+        // A route that comes after the announcement waits for the kubelet. It may be the one retry of a client that
+        // was answered early, and was refused because it dials the Service instead of the gateway.
+        let is_late = self.view.is_announced(key);
         loop {
             let mut changed = std::pin::pin!(notify.notified());
             changed.as_mut().enable();
@@ -433,6 +436,7 @@ impl Provisioner for Farm {
                     None => return Err(ProvisionError::Failed { reason: self.explain(key, fault.to_string()) }),
                 },
                 DaemonState::Troubled(fault, left) => (fault.to_string(), left),
+                DaemonState::Starting(_) if !is_late && self.view.is_announced(key) => return Ok(()),
                 DaemonState::Starting(why) => (why, None),
             };
             // A fault that is waited for too long becomes a failure without any change.

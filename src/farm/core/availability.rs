@@ -2,13 +2,15 @@
 //!
 //! In: [`Observed`], the time. Out: [`Step`]. No IO.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 use crate::api::BuildProject;
-use crate::cached::{CachedClaim, CachedPod, CachedService, CachedSet, Metadata};
+use crate::build::pod::{COMPANION, DAEMON};
+use crate::cached::{CachedClaim, CachedPod, CachedService, CachedSet, ContainerStatus, Metadata};
 use crate::event_hints::{EventHints, waits_since};
 use crate::health::{self, DaemonFault, DaemonState, Evidence};
 use crate::{build, lost_node, safeguards, status};
@@ -105,8 +107,7 @@ fn progress(set: &CachedSet, pod: Option<&CachedPod>, service: Option<&CachedSer
     if pod.metadata.deletion_timestamp.is_some() {
         return starting("waiting for the old pod to terminate");
     }
-    let current = set.metadata.generation == set.status.observed_generation
-        && pod.metadata.labels.revision == set.status.update_revision;
+    let current = is_current(set, pod);
     let ready = pod.status.conditions.holding("Ready").is_some();
     let reachable = service.is_some_and(|service| !build::is_shut(service));
     match (current, ready) {
@@ -115,6 +116,52 @@ fn progress(set: &CachedSet, pod: Option<&CachedPod>, service: Option<&CachedSer
         (false, _) => starting("waiting for the current revision of the pod"),
         (true, false) => DaemonState::Starting(status::pod_pending(pod)),
     }
+}
+
+fn is_current(set: &CachedSet, pod: &CachedPod) -> bool {
+    set.metadata.generation == set.status.observed_generation
+        && pod.metadata.labels.revision == set.status.update_revision
+}
+
+/// Whether the pod stays, and the kubelet has said nothing of its daemon's container yet.
+fn is_unreported(pod: &Metadata, containers: &[ContainerStatus]) -> bool {
+    let Some(daemon) = containers.iter().find(|container| container.name == DAEMON) else { return false };
+    let reason = daemon.state.waiting.as_ref().and_then(|waiting| waiting.reason.as_deref());
+    let has_run = daemon.restart_count > 0 || daemon.last_state.terminated.is_some();
+    matches!(reason, Some("PodInitializing" | "ContainerCreating")) && !has_run && pod.deletion_timestamp.is_none()
+}
+
+fn is_initialized(pod: &CachedPod) -> bool {
+    pod.status.conditions.holding("Initialized").is_some()
+}
+
+/// Where to ask whether a daemon serves, while the kubelet is starting it.
+#[doc(hidden)]
+pub fn companion_to_ask(project: &BuildProject, pod: &CachedPod) -> Option<IpAddr> {
+    // The builds of apps dial the Service even where there is a gateway, and would be refused.
+    let passes_gateway = !project.spec.repo.starts_with("apps/");
+    let has_companion = pod.spec.init_containers.iter().any(|container| container.name == COMPANION);
+    let is_starting = is_initialized(pod) && is_unreported(&pod.metadata, &pod.status.container_statuses);
+    pod.status.pod_ip.as_deref().filter(|_| passes_gateway && has_companion && is_starting)?.parse().ok()
+}
+
+/// Whether an open Service says that this pod's daemon serves. That counts until the kubelet reports its container.
+#[doc(hidden)]
+pub fn announces(service: &CachedService, pod: &Metadata, containers: &[ContainerStatus]) -> bool {
+    let is_named = pod.uid.is_some() && service.metadata.annotations.serving_pod == pod.uid;
+    is_named && !build::is_shut(service) && is_unreported(pod, containers)
+}
+
+/// Whether a daemon serves through the gateway, and lacks only the kubelet's report to be ready. `step` is what
+/// [`decide`] makes of the same observation.
+#[doc(hidden)]
+pub fn is_announced(observed: &Observed, step: &Step) -> bool {
+    let (Some(set), Some(pod), Some(service)) = (&observed.set, &observed.pod, &observed.service) else { return false };
+    matches!(step, Step::ClearFault(DaemonState::Starting(_)))
+        && is_current(set, pod)
+        // An older copy of the pod lacks the report by which the cold cache is chosen.
+        && is_initialized(pod)
+        && announces(service, &pod.metadata, &pod.status.container_statuses)
 }
 
 /// Whether an object belongs to an earlier owner of the same name: a fork that
@@ -138,13 +185,39 @@ mod tests {
 
     /// A ready daemon with one field changed.
     fn ready_but(path: &str, value: Value) -> Observed {
-        let mut all = json!({
+        let all = json!({
             "gate": {"closed": false, "epoch": 0},
             "set": {"metadata": {"uid": "s", "generation": 1}, "status": {"observedGeneration": 1}},
             "pod": {"metadata": {"uid": "p"}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}},
             "service": {},
         });
-        *path.split('.').fold(&mut all, |part, key| &mut part[key]) = value;
+        changed(all, path, value)
+    }
+
+    /// The same for one that was announced. A number in the path is an index.
+    fn announced_but(path: &str, value: Value) -> Observed {
+        let all = json!({
+            "gate": {"closed": false, "epoch": 0},
+            "set": {"metadata": {"uid": "s", "generation": 1}, "status": {"observedGeneration": 1}},
+            "pod": {
+                "metadata": {"uid": "p"},
+                "spec": {"initContainers": [{"name": COMPANION}]},
+                "status": {
+                    "podIP": "10.0.0.1",
+                    "conditions": [{"type": "Initialized", "status": "True"}],
+                    "containerStatuses": [{"name": DAEMON, "state": {"waiting": {"reason": "PodInitializing"}}}],
+                },
+            },
+            "service": {"metadata": {"annotations": {build::SERVING_POD: "p"}}},
+        });
+        changed(all, path, value)
+    }
+
+    fn changed(mut all: Value, path: &str, value: Value) -> Observed {
+        *path.split('.').fold(&mut all, |part, key| match key.parse::<usize>() {
+            Ok(index) => &mut part[index],
+            Err(_) => &mut part[key],
+        }) = value;
         let mut project = project("p1", &[], None);
         project.status.as_mut().unwrap().gate = *typed(&all["gate"]).unwrap();
         let (set, pod, service) = (typed(&all["set"]), typed(&all["pod"]), typed(&all["service"]));
@@ -174,6 +247,42 @@ mod tests {
         ] {
             assert_eq!(decide(&ready_but(path, value), Duration::ZERO, at(0)), step, "{path}");
         }
+    }
+
+    #[test]
+    fn an_announcement_replaces_only_the_first_report_of_the_kubelet() {
+        for (path, value, is_asked, counts) in [
+            ("gate.closed", json!(false), true, true),
+            ("gate.closed", json!(true), true, false),
+            ("gate.epoch", json!(1), true, false),
+            ("set.status.updateRevision", json!("next"), true, false),
+            ("service.metadata", json!({}), true, false),
+            ("service.spec.selector", json!({build::GATE: "closed"}), true, false),
+            ("pod.metadata.uid", json!("next"), true, false),
+            ("pod.status.phase", json!("Failed"), true, false),
+            ("pod.metadata.deletionTimestamp", json!(at(0)), false, false),
+            ("pod.status.conditions", json!([]), false, false),
+            ("pod.status.containerStatuses.0.state", json!({"running": {}}), false, false),
+            ("pod.status.containerStatuses.0.state.waiting.reason", json!("PostStartHookError"), false, false),
+            ("pod.status.containerStatuses.0.lastState", json!({"terminated": {"exitCode": 1}}), false, false),
+            ("pod.status.containerStatuses.0.restartCount", json!(1), false, false),
+        ] {
+            let observed = announced_but(path, value);
+            let address = companion_to_ask(&observed.project, observed.pod.as_deref().unwrap());
+            assert_eq!(address.is_some(), is_asked, "{path}");
+            assert_eq!(is_announced(&observed, &decide(&observed, Duration::ZERO, at(0))), counts, "{path}");
+        }
+    }
+
+    #[test]
+    fn neither_the_daemon_of_an_app_nor_one_without_a_companion_is_asked() {
+        let pod = |path, value| announced_but(path, value).pod.unwrap();
+        let (usual, alone) = (pod("gate.closed", json!(false)), pod("pod.spec", json!({})));
+        let mut project = project("p1", &[], None);
+        assert_eq!(companion_to_ask(&project, &usual), Some(IpAddr::from([10, 0, 0, 1])));
+        assert_eq!(companion_to_ask(&project, &alone), None);
+        project.spec.repo = "apps/app-shop/build-1".to_owned();
+        assert_eq!(companion_to_ask(&project, &usual), None);
     }
 
     #[test]

@@ -79,6 +79,10 @@ pub fn is_shut(service: &CachedService) -> bool {
     service.spec.selector.gate.is_some()
 }
 
+/// Annotation of a Service with the uid of a pod whose daemon has served before the kubelet reported it.
+#[doc(hidden)]
+pub const SERVING_POD: &str = "buildkit-operator.socialgouv.github.io/serving-pod";
+
 /// Label with the project key.
 pub const PROJECT_KEY: &str = "buildkit-operator.socialgouv.github.io/project-key";
 

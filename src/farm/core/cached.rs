@@ -7,6 +7,7 @@
 #![expect(missing_docs, reason = "they are named as in Kubernetes")]
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
@@ -76,6 +77,8 @@ pub struct Annotations {
     pub safeguards: Option<String>,
     #[serde(rename = "buildkit-operator.socialgouv.github.io/prepared-by")]
     pub prepared_by: Option<String>,
+    #[serde(rename = "buildkit-operator.socialgouv.github.io/serving-pod")]
+    pub serving_pod: Option<String>,
     /// The node for which a claim's volume was made.
     #[serde(rename = "volume.kubernetes.io/selected-node")]
     pub selected_node: Option<String>,
@@ -142,6 +145,13 @@ pub struct ServiceSpec {
     #[serde(rename = "type")]
     pub type_: Option<String>,
     pub selector: Selector,
+    pub ports: Box<[ServicePort]>,
+}
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServicePort {
+    pub target_port: Option<IntOrString>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use bko_farm_core::availability;
 use bko_farm_core::build::DAEMON_SELECTOR;
-use bko_farm_core::cached::Cached;
+use bko_farm_core::cached::{Cached, CachedService, ContainerStatus};
 use bko_farm_core::names::DAEMON_PREFIX;
 use bko_runtime::admin::Readiness;
 use bko_runtime::watches::watch_all;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
@@ -23,13 +25,21 @@ use crate::gateway::directory::{Backend, Directory};
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// A pod with its addresses.
-type AddressedPod = Cached<IgnoredAny, Addresses>;
+/// A pod with its addresses and the state of its containers.
+type AddressedPod = Cached<IgnoredAny, PodStatus>;
 
 #[derive(Clone, Debug, Default, Deserialize)]
-struct Addresses {
+struct PodStatus {
     #[serde(default, rename = "podIPs")]
-    all: Vec<Address>,
+    addresses: Vec<Address>,
+    #[serde(default, rename = "containerStatuses")]
+    containers: Box<[ContainerStatus]>,
+}
+
+impl PodStatus {
+    fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        self.addresses.iter().filter_map(|address| address.ip.parse().ok())
+    }
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -43,27 +53,28 @@ struct Address {
 struct Pods(Store<AddressedPod>);
 
 impl Pods {
-    /// Applies an event. Returns the daemon and address of every pod that has left the API.
-    fn on(&self, event: Event<AddressedPod>) -> Vec<(String, IpAddr)> {
-        let mut lost = Vec::new();
+    /// Applies an event. Returns the daemons that it concerns, and the daemon and address of every pod that has left
+    /// the API.
+    fn on(&self, event: Event<AddressedPod>) -> (Vec<String>, Vec<(String, IpAddr)>) {
+        let (mut changed, mut lost) = (Vec::new(), Vec::new());
         for (old, new) in self.0.apply(event) {
-            let Some(old) = old.filter(|old| new.is_none_or(|new| new.metadata.uid != old.metadata.uid)) else {
-                continue;
-            };
+            let Some(pod) = new.as_ref().or(old.as_ref()) else { continue };
             // Each daemon is a StatefulSet of one.
-            let daemon = old.metadata.name.strip_suffix("-0").unwrap_or(&old.metadata.name);
-            lost.extend(
-                old.status.all.iter().filter_map(|address| Some((daemon.to_owned(), address.ip.parse().ok()?))),
-            );
+            let daemon = pod.metadata.name.strip_suffix("-0").unwrap_or(&pod.metadata.name).to_owned();
+            if let Some(old) = old.filter(|old| new.is_none_or(|new| new.metadata.uid != old.metadata.uid)) {
+                lost.extend(old.status.ips().map(|ip| (daemon.clone(), ip)));
+            }
+            changed.push(daemon);
         }
-        lost
+        (changed, lost)
     }
 }
 
-/// What is known so far: which daemons exist, and their slices.
+/// What is known so far: which daemons exist, and their slices and pods.
 #[derive(Default)]
 struct Table {
-    services: Store<Cached>,
+    services: Store<CachedService>,
+    pods: Pods,
     /// The endpoints of each slice, by daemon.
     slices: HashMap<String, BTreeMap<String, Backend>>,
     /// During a relist, the slices that it has not listed yet.
@@ -73,14 +84,26 @@ struct Table {
 impl Table {
     /// The daemon as the gateway should see it; `None` when it has no Service.
     fn backend(&self, daemon: &str) -> Option<Backend> {
-        self.services.get(daemon).filter(|_| daemon.starts_with(DAEMON_PREFIX)).map(|_| {
+        self.services.get(daemon).filter(|_| daemon.starts_with(DAEMON_PREFIX)).map(|service| {
             let mut backend = Backend::default();
             for slice in self.slices.get(daemon).into_iter().flat_map(BTreeMap::values) {
                 backend.ready.extend(&slice.ready);
                 backend.terminating.extend(&slice.terminating);
             }
+            if backend.ready.is_empty() {
+                backend.ready = self.announced(&service).unwrap_or_default();
+            }
             backend
         })
+    }
+
+    /// The addresses of a daemon that serves before the kubelet has reported it.
+    fn announced(&self, service: &CachedService) -> Option<Vec<SocketAddr>> {
+        let pod = self.pods.0.get(&format!("{}-0", service.metadata.name))?;
+        let Some(IntOrString::Int(port)) = &service.spec.ports.first()?.target_port else { return None };
+        let port = u16::try_from(*port).ok()?;
+        let is_announced = availability::announces(service, &pod.metadata, &pod.status.containers);
+        is_announced.then(|| pod.status.ips().map(|ip| SocketAddr::new(ip, port)).collect())
     }
 
     fn remove_slice(&mut self, daemon: &str, name: &str) {
@@ -108,7 +131,7 @@ pub async fn feed(
     let mut pods = Watch::start::<Pod>(&client, &namespace, config(SHORT_PAGE)).events;
     let slices = Api::<EndpointSlice>::namespaced(client, &namespace);
     let mut slices = Box::pin(watch_all(slices, config(PAGE)).default_backoff());
-    let (mut table, lives) = (Table::default(), Pods::default());
+    let mut table = Table::default();
     let (mut have_services, mut have_slices) = (false, false);
     loop {
         let changed = tokio::select! {
@@ -128,8 +151,9 @@ pub async fn feed(
             },
             event = next(&mut pods, "Pod", &shutdown) => match event {
                 Some(event) => {
-                    lives.on(event).iter().for_each(|(daemon, ip)| directory.lose(daemon, *ip));
-                    continue;
+                    let (changed, lost) = table.pods.on(event);
+                    lost.iter().for_each(|(daemon, ip)| directory.lose(daemon, *ip));
+                    changed
                 }
                 None => return,
             },
@@ -141,7 +165,7 @@ pub async fn feed(
     }
 }
 
-fn on_service(table: &Table, event: Event<Cached>) -> Vec<String> {
+fn on_service(table: &Table, event: Event<CachedService>) -> Vec<String> {
     table.services.apply(event).into_iter().filter_map(|(old, new)| Some(new.or(old)?.metadata.name.clone())).collect()
 }
 
@@ -202,11 +226,12 @@ fn endpoints(slice: &EndpointSlice) -> Backend {
 
 #[cfg(test)]
 mod tests {
+    use bko_farm_core::build::{GATE, SERVING_POD};
     use serde_json::json;
 
     use super::*;
 
-    fn service(name: &str) -> Cached {
+    fn service(name: &str) -> CachedService {
         bko_base::json::from_value(&json!({"metadata": {"name": name}})).unwrap()
     }
 
@@ -246,14 +271,47 @@ mod tests {
     #[test]
     fn a_pod_is_lost_when_its_uid_has_left_the_api() {
         let pods = Pods::default();
+        let on = |event| pods.on(event).1;
         let lost = |daemon: &str, ip: &str| vec![(daemon.to_owned(), ip.parse::<IpAddr>().unwrap())];
-        assert!(pods.on(Event::Apply(pod("buildkitd-p1-0", "a", "10.0.0.1"))).is_empty());
-        assert!(pods.on(Event::Apply(pod("buildkitd-p2-0", "b", "10.0.0.2"))).is_empty());
-        assert!(pods.on(Event::Apply(pod("buildkitd-p1-0", "a", "10.0.0.1"))).is_empty(), "it only changed");
-        assert_eq!(pods.on(Event::Apply(pod("buildkitd-p1-0", "c", "10.0.0.3"))), lost("buildkitd-p1", "10.0.0.1"));
-        assert_eq!(pods.on(Event::Delete(pod("buildkitd-p1-0", "c", "10.0.0.3"))), lost("buildkitd-p1", "10.0.0.3"));
-        assert!(pods.on(Event::Init).is_empty());
-        assert_eq!(pods.on(Event::InitDone), lost("buildkitd-p2", "10.0.0.2"), "a relist leaves it out");
+        assert!(on(Event::Apply(pod("buildkitd-p1-0", "a", "10.0.0.1"))).is_empty());
+        assert!(on(Event::Apply(pod("buildkitd-p2-0", "b", "10.0.0.2"))).is_empty());
+        assert!(on(Event::Apply(pod("buildkitd-p1-0", "a", "10.0.0.1"))).is_empty(), "it only changed");
+        assert_eq!(on(Event::Apply(pod("buildkitd-p1-0", "c", "10.0.0.3"))), lost("buildkitd-p1", "10.0.0.1"));
+        assert_eq!(on(Event::Delete(pod("buildkitd-p1-0", "c", "10.0.0.3"))), lost("buildkitd-p1", "10.0.0.3"));
+        assert!(on(Event::Init).is_empty());
+        assert_eq!(on(Event::InitDone), lost("buildkitd-p2", "10.0.0.2"), "a relist leaves it out");
+    }
+
+    #[test]
+    fn an_announced_pod_is_dialled_until_the_kubelet_reports_it() {
+        let waiting = json!({"name": "buildkitd", "state": {"waiting": {"reason": "PodInitializing"}}});
+        for (pointer, value, ready) in [
+            ("/service/spec/selector", json!({}), address("10.0.0.1:4321")),
+            ("/service/spec/selector", json!({GATE: "closed"}), vec![]),
+            ("/service/spec/ports/0/targetPort", json!("named"), vec![]),
+            ("/pod/metadata/uid", json!("next"), vec![]),
+            ("/pod/metadata/deletionTimestamp", json!("2026-11-30T08:00:00Z"), vec![]),
+            ("/pod/status/containerStatuses/0/state", json!({"running": {}}), vec![]),
+        ] {
+            let mut all = json!({
+                "service": {
+                    "metadata": {"name": "buildkitd-p1", "annotations": {SERVING_POD: "a"}},
+                    "spec": {"selector": {}, "ports": [{"targetPort": 4321}]},
+                },
+                "pod": {
+                    "metadata": {"name": "buildkitd-p1-0", "uid": "a", "deletionTimestamp": null},
+                    "status": {"podIPs": [{"ip": "10.0.0.1"}], "containerStatuses": [waiting]},
+                },
+            });
+            *all.pointer_mut(pointer).unwrap() = value;
+            let table = Table::default();
+            let pod: AddressedPod = bko_base::json::from_value(&all["pod"]).unwrap();
+            on_service(&table, Event::Apply(bko_base::json::from_value(&all["service"]).unwrap()));
+            assert_eq!(table.pods.on(Event::Apply(pod.clone())).0, ["buildkitd-p1"]);
+            assert_eq!(table.backend("buildkitd-p1").unwrap().ready, ready, "{pointer}");
+            assert_eq!(table.pods.on(Event::Delete(pod)).0, ["buildkitd-p1"]);
+            assert_eq!(table.backend("buildkitd-p1"), Some(Backend::default()));
+        }
     }
 
     #[test]

@@ -253,6 +253,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(unregistered_builds::an_entry_that_nobody_uses_expires_early).variant().guard(),
         test!(wake::a_dial_wakes_what_was_routed_lately),
         test!(wake::a_dial_ends_a_scale_down_and_keeps_the_pod).guard(),
+        test!(wake::a_waiting_route_is_answered_when_the_companion_says_so),
         test!(identities::keys_are_fetched_through_the_proxy_but_for_what_is_excepted),
         test!(identities::a_key_that_is_anothers_is_refused_and_told_beside_its_project).guard(),
         test!(identities::a_repository_is_known_by_its_ids_and_anothers_needs_the_printed_command).guard(),

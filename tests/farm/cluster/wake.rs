@@ -1,4 +1,4 @@
-//! What a gateway asks of a server when a client dials a daemon at zero.
+//! What a gateway asks of a server when a client dials a daemon at zero, and how soon a woken daemon takes builds.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,13 +9,16 @@ use bko_engine::runtime::internal::{AskError, tell};
 use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::activity::QUIET;
 use bko_farm_core::api::Phase;
+use bko_farm_core::key::Project;
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::{Cluster, DEADLINE};
+use bko_testkit::{Cluster, DEADLINE, Late};
 use futures::future::try_join_all;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
 
-use crate::routes::{farm, phase};
-use crate::waiting::{until_some, until_true};
+use crate::routes::{Farm, farm, phase};
+use crate::waiting::{until_object, until_some, until_true};
 
 const TOKEN: &str = "between us";
 const ENVIRONMENT: [(&str, &str); 2] =
@@ -103,4 +106,49 @@ pub(crate) async fn a_dial_ends_a_scale_down_and_keeps_the_pod(cluster: Arc<Clus
         Ok(true)
     })
     .await
+}
+
+/// How long a route is given: twice as long as a server asks a companion.
+const WATCHED: Duration = Duration::from_secs(3);
+
+/// Routes a new project and initializes its pod. Returns whether the route is answered then.
+async fn is_answered(cluster: &Cluster, farm: &Farm, server: &Server, repo: &str) -> anyhow::Result<bool> {
+    let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
+    let name = format!("buildkitd-{}-0", Project::new(repo, "", "", "amd64", false)?.key());
+    let start = async {
+        until_object(pods, &name, "there", |pod| pod.is_some()).await?;
+        farm.play.initialize(&name).await?;
+        tokio::time::sleep(WATCHED).await;
+        anyhow::Ok(false)
+    };
+    tokio::select! {
+        answer = server.route(repo) => answer.map(|_| true),
+        unanswered = start => unanswered,
+    }
+}
+
+/// No pod becomes ready here.
+pub(crate) async fn a_waiting_route_is_answered_when_the_companion_says_so(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "announced").await?;
+    farm.play.switch_off();
+    let server = Server::start(&cluster, &farm.flags(&["--gateway-host=builds.example.test"])).await?;
+    let too_early = is_answered(&cluster, &farm, &server, "github.com/acme/slow").await?;
+    ensure!(!too_early, "answered before the daemon has started");
+
+    farm.play.builds().start_early();
+    // After a stall the server has stopped asking. Then another project is tried.
+    for attempt in 0..5 {
+        let repo = format!("github.com/acme/early{attempt}");
+        if is_answered(&cluster, &farm, &server, &repo).await? {
+            let retry = tokio::time::timeout(WATCHED, server.route(&repo)).await;
+            ensure!(retry.is_err(), "a later route has not waited for the kubelet: {retry:?}");
+            let key = Project::new(&repo, "", "", "amd64", false)?.key();
+            let status = server::status(&cluster, &farm.namespace, key.as_str()).await.context("no project")?;
+            ensure!(status.phase != Some(Phase::Warm), "the phase has not waited for the kubelet: {status:?}");
+            return Ok(());
+        }
+    }
+    Err(Late("a route is answered before its pod is ready".to_owned()).into())
 }

@@ -44,10 +44,11 @@ pub(crate) fn lasting(full: u32, short: u32) -> u32 {
     if repetitions(10) == 10 { full } else { short }
 }
 
-/// A project, and the uid of the pod that serves it.
+/// A project, and the uid of the pod that serves it. That pod is ready, which a route does not always wait for.
 pub(crate) async fn daemon(farm: &Installation<'_>, repo: &str) -> anyhow::Result<(Route, String)> {
     let route = farm.route(&json!({"repo": format!("github.com/acme/{repo}"), "arch": "amd64"})).await?;
-    let uid = pod(farm, &route).await?.uid().context("no uid")?;
+    let ready = installed::until(&pods(farm), &pod_name(&route), "is ready", is_ready).await?;
+    let uid = ready.and_then(|pod| pod.uid()).context("no uid")?;
     Ok((route, uid))
 }
 

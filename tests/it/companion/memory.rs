@@ -37,6 +37,18 @@ async fn the_hook_shows_the_memory_of_a_daemon_in_another_namespace() {
 
 #[tokio::test]
 #[ignore = "needs root and BuildKit; run make test"]
+async fn a_daemon_has_started_only_after_its_hook_and_while_it_is_ready() {
+    let mut daemon = Buildkitd::on_disk().await;
+    let companion = Companion::ready(&daemon, &[]).await;
+    assert_eq!(companion.get("/started").await, (200, "false".to_owned()), "the guard does not run yet");
+    until("the hook passes", async || started(&daemon).await).await;
+    until("it has started", async || companion.get("/started").await.1 == "true").await;
+    daemon.kill().await;
+    until("a dead daemon has not started", async || companion.get("/started").await.1 == "false").await;
+}
+
+#[tokio::test]
+#[ignore = "needs root and BuildKit; run make test"]
 async fn the_hook_does_not_wait_for_a_companion_that_the_kubelet_cannot_restart_meanwhile() {
     let daemon = Buildkitd::on_disk().await;
     until("the hook passes", async || started(&daemon).await).await;

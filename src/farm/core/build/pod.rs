@@ -54,7 +54,7 @@ pub const REGISTRY_CA_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io
 const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io";
 
 /// Name of the daemon's container.
-const DAEMON: &str = "buildkitd";
+pub(crate) const DAEMON: &str = "buildkitd";
 
 /// Where the daemon looks for authorities beside its own file of the public
 /// ones: where distributions have them, and where ours are mounted.

@@ -21,6 +21,7 @@ pub(crate) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> 
     let (route, uid) = daemon(farm, "killed").await?;
     farm.begin(&route.endpoint, "first", 0).await?.succeeds("nothing").await?;
     let build = farm.hold(&route.endpoint, "second").await?;
+    farm.until(&route.key, "warm", |project| phase(project) == Some(Phase::Warm)).await?;
     let mut phases = watch_object(projects(farm), &route.key)
         .filter_map(|seen| std::future::ready(seen.ok().flatten().as_ref().and_then(phase)))
         .boxed();

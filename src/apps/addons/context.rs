@@ -10,7 +10,7 @@ use bko_runtime::server::Server;
 use bko_runtime::writer::Writer;
 use tokio::sync::Mutex;
 
-use crate::slots::Waiting;
+use crate::waiting::Waiting;
 
 /// One term as leader.
 pub(crate) struct Context {

@@ -11,7 +11,8 @@
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
 //! | `volume_backups` | the loop that backs up and fills volumes, key-value stores and buckets |
 //! | `capacity` | what is free on the nodes |
-//! | `slots` | keeps concurrent passes from starting too many Jobs, and offers a freed slot to waiting restores |
+//! | `slots` | keeps concurrent passes from starting too many Jobs |
+//! | `waiting` | offers a freed slot to the restores that wait |
 //! | `copies` | the database of another app that a preview may begin with |
 //! | `rehearsals` | the loop that carries out rehearsals |
 //! | `listing`, `location` | each project's list of what the backup location holds |
@@ -34,6 +35,7 @@ mod rehearsals;
 mod slots;
 mod term;
 mod volume_backups;
+mod waiting;
 mod write;
 
 pub use backups::Metrics;

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 use crate::context::{Context, Stop};
 use crate::observe::observe;
-use crate::slots::Loop;
+use crate::waiting::Loop;
 use crate::write::Writer;
 
 /// Between two tries after a refusal. Roles and quotas are not watched.

@@ -23,7 +23,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::backups::Metrics;
 use crate::context::Context;
 use crate::pass::{self, Addon};
-use crate::slots::Waiting;
+use crate::waiting::Waiting;
 use crate::{bucket_route, listing, rehearsals, volume_backups};
 
 /// Passes of one kind at once.

@@ -28,7 +28,7 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::metrics::Metrics;
 use self::observe::Reader;
 use crate::context::{Context, Stop};
-use crate::slots::Loop;
+use crate::waiting::Loop;
 use crate::write::Writer;
 
 /// How many passes over sources of one kind run at once.

@@ -40,7 +40,7 @@ const CONTROLLER: [&str; 14] = [
     "server",
 ];
 /// The shell of add-ons. It calls the library's decisions.
-const ADDONS: [&str; 14] = [
+const ADDONS: [&str; 15] = [
     "backups",
     "context",
     "copies",
@@ -54,6 +54,7 @@ const ADDONS: [&str; 14] = [
     "slots",
     "term",
     "volume_backups",
+    "waiting",
     "write",
 ];
 /// What stands for its clients of Garage, which no story reaches, and of the backup location, which gets no key.

@@ -67,7 +67,7 @@ fn a_baseline_with_fewer_rounds_is_repeated() {
 /// Makes a checkout with the benches `one` and `two`, whose table is the value of `FIGURE`, on a quiet machine.
 const CHECKOUT: &str = r#"
 mkdir -p benches/more docs/develop
-cp "$0" benches
+printf '%s' "$1" >benches/run.sh
 printf '[[bench]]\nname = "one"\n' >Cargo.toml
 printf '[[bench]]\nname = "two"\n' >benches/more/Cargo.toml
 printf '<!-- table: %s -->\n' machine one two >docs/develop/benchmarks.md
@@ -88,7 +88,7 @@ run() { bash benches/run.sh /bin/true results "$@" >&2; }
 fn after(script: &str) -> Vec<String> {
     let (folder, mut bash) = (tempfile::tempdir().unwrap(), Command::new("bash"));
     let script = format!("{CHECKOUT}{script}\ncat calls; tail -n 4 docs/develop/benchmarks.md | grep -v table");
-    bash.args(["-ec", &script]).arg(std::fs::canonicalize("../../benches/run.sh").unwrap());
+    bash.args(["-ec", &script, "test"]).arg(include_str!("../../../benches/run.sh"));
     let output = bash.current_dir(&folder).env_clear().env("PATH", "/usr/bin:/bin").output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()

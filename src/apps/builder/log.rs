@@ -10,6 +10,9 @@ use bko_base::mask::{Before, Masker, variables};
 use bko_base::printable::printable;
 use bko_runtime::lock;
 
+/// Container runtimes split a line at 16 KiB. A piece without our prefix could pass for the report.
+const LONGEST_LINE: usize = 15_000;
+
 /// Prints lines, each with the prefix of the phase.
 pub(crate) struct Log {
     pub(crate) phase: BuildPhase,
@@ -73,8 +76,19 @@ impl Log {
             }
             _ => self.clean(text),
         };
-        clean.lines().flat_map(|line| [job::prefix(self.phase), line, "\n"]).collect()
+        clean.lines().flat_map(pieces).flat_map(|line| [job::prefix(self.phase), line, "\n"]).collect()
     }
+}
+
+/// The line in pieces of at most [`LONGEST_LINE`] bytes.
+fn pieces(line: &str) -> impl Iterator<Item = &str> {
+    let mut left = Some(line);
+    std::iter::from_fn(move || {
+        let text = left?;
+        let (piece, rest) = text.split_at(text.floor_char_boundary(LONGEST_LINE));
+        left = Some(rest).filter(|rest| !rest.is_empty());
+        Some(piece)
+    })
 }
 
 /// Colours go before masking, since one may stand in the middle of a secret.
@@ -98,6 +112,16 @@ mod tests {
         log.hide("hunter2-first\nhunter2-second\non\n");
         let text = log.lines("\x1b[1;31mred\x1b[0m\x07 on\r\npush  | hunter2-second");
         assert_eq!(text, "fetch | red on\nfetch | push  | ***\n");
+    }
+
+    #[test]
+    fn no_line_is_so_long_that_a_runtime_would_split_it() {
+        let name = format!("#1 {}report | {{}}", "é".repeat(1 << 19));
+        let text = Log::new().lines(&format!("{name}\n\nnext"));
+        assert!(text.lines().all(|line| line.len() < 16 << 10));
+        let printed: Vec<_> = text.lines().map(|line| line.strip_prefix("fetch | ").unwrap()).collect();
+        assert!(printed.concat() == format!("{name}next"));
+        assert_eq!(printed[printed.len() - 2..], ["", "next"]);
     }
 
     #[test]

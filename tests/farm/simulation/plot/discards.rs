@@ -108,6 +108,8 @@ pub(super) async fn reset_late(story: &Scenario, round: u64) {
 
 /// Some watches of a server stand still during a reset. Then that server routes a build, and one of a fork.
 pub(super) async fn reset_old_copies(story: &Scenario, round: u64) {
+    /// In milliseconds.
+    const LONGEST_STALL: u64 = 20_000;
     let watches: [&[Kind]; 5] = [
         &[Kind::Snapshot],
         &[Kind::Project],
@@ -125,13 +127,16 @@ pub(super) async fn reset_old_copies(story: &Scenario, round: u64) {
             // A server that has not heard of a deletion may refuse until it does.
             let build = match route(&story.world, &servers, &request).await {
                 Some(build) => build,
-                None => story.begin(&request).await,
+                None => {
+                    pause(LONGEST_STALL..LONGEST_STALL + 1).await;
+                    story.begin(&request).await
+                }
             };
             story.end(build).await;
         }
     };
     let catch_up = async {
-        pause(10_000..20_000).await;
+        pause(10_000..LONGEST_STALL).await;
         server.node.stall(&[]);
     };
     tokio::join!(biased; build(false), build(true), catch_up);

@@ -95,6 +95,7 @@ fn after(script: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs bash; run make test"]
 fn a_whole_run_compiles_once_and_resumes_where_it_stopped() {
     let seen = after("FIGURE=1 FAILING=two run && exit 1; FIGURE=2 run; FIGURE=3 run");
     let first = ["--no-run --bench=one --bench=two", "--bench one", "--bench two"];
@@ -103,6 +104,7 @@ fn a_whole_run_compiles_once_and_resumes_where_it_stopped() {
 }
 
 #[test]
+#[ignore = "needs bash; run make test"]
 fn a_named_bench_replaces_its_result_and_a_trial_does_not() {
     let trials = "BKO_BENCH_ROUNDS=1 run one; BKO_BENCH_DIVISOR=4 run one; KUBEBUILDER_ASSETS=other run one";
     let seen = after(&format!("FIGURE=1 run one; FIGURE=2 run one; export FIGURE=3; {trials}; run"));
@@ -110,6 +112,7 @@ fn a_named_bench_replaces_its_result_and_a_trial_does_not() {
 }
 
 #[test]
+#[ignore = "needs bash; run make test"]
 fn a_bench_gets_its_arguments_and_such_a_run_is_not_kept() {
     let seen = after("export FIGURE=1; run one -- wake; run -- wake && exit 1; FIGURE=2 run --");
     assert_eq!(seen[..3], ["--no-run --bench=one", "--bench one -- wake", "--no-run --bench=one --bench=two"]);

@@ -116,9 +116,9 @@ strace strace
 systemd systemd-analyze
 zstd zstd
 age age
+skopeo skopeo
 LIST
     [ "$mode" != all ] || cat <<'LIST'
-skopeo skopeo
 jq jq
 xz-utils xz
 time /usr/bin/time

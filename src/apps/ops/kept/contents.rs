@@ -26,11 +26,12 @@ use crate::ops::{addons, cache, credentials};
 /// needs a connection of its own.
 pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found> {
     let config_secret = project::config_secret(&ctx.name);
+    // These futures are large, and without the boxes each caller would copy all of them onto its stack.
     let (secrets, claims, config, volumes) = tokio::join!(
-        list::<Secret>(ctx),
-        list::<PersistentVolumeClaim>(ctx),
-        ctx.get::<Secret>(&config_secret),
-        list::<Volume>(ctx),
+        Box::pin(list::<Secret>(ctx)),
+        Box::pin(list::<PersistentVolumeClaim>(ctx)),
+        Box::pin(ctx.get::<Secret>(&config_secret)),
+        Box::pin(list::<Volume>(ctx)),
     );
     let (secrets, claims, config) = (secrets?, claims?, config?.and_then(|secret| secret.data));
     let mut volumes = BTreeSet::from_iter(names(&volumes?));
@@ -38,8 +39,12 @@ pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found>
     let addons = addons(ctx).await?;
     let mut addon_data = BTreeSet::from_iter(secrets.iter().chain(&claims).filter_map(addon_of));
     addon_data.retain(|name| !addons.contains(name));
-    let (id, bindings, drains, logins) =
-        tokio::join!(cache::kept_id(ctx), role_bindings(ctx), list::<LogDrain>(ctx), credentials::stored(ctx));
+    let (id, bindings, drains, logins) = tokio::join!(
+        Box::pin(cache::kept_id(ctx)),
+        Box::pin(role_bindings(ctx)),
+        Box::pin(list::<LogDrain>(ctx)),
+        Box::pin(credentials::stored(ctx)),
+    );
     let name_of = |login: &Login| format!("{} {}", login.kind.name(), login.host());
     Ok(Found {
         has_id: id?.is_some(),

@@ -86,7 +86,9 @@ async fn more_watches_than_one_connection_takes_all_see_a_change(cluster: Arc<Cl
     };
     eventually("the right is there", is_granted).await?;
 
-    let watch = |namespace: &str| http::Request::get(path("Secret", namespace) + "?watch=true").body(Body::empty());
+    // Without a version, the API server ends a watch if its cache has not caught up with etcd within three seconds.
+    let query = "?watch=true&resourceVersion=0";
+    let watch = |namespace: &str| http::Request::get(path("Secret", namespace) + query).body(Body::empty());
     let mut bodies = Vec::new();
     for _ in 0..120 {
         let answer = client.send(watch(&project.namespace)?).await?;

@@ -135,7 +135,15 @@ async fn changed_lines(tools: &Tools, farm: &mut Farm, job: &mut Job, table: &mu
     by_hand.remove()
 }
 
-/// Builds the same commit again after the project was deleted with its cache, with a bucket and without one.
+/// Starts the farm again with an empty state folder. `rm` would also discard the project's cache in the bucket.
+async fn lose_disk(farm: &mut Farm) -> Result<()> {
+    farm.stop().await?;
+    std::fs::remove_dir_all(&farm.state)?;
+    std::fs::create_dir(&farm.state)?;
+    farm.start().await
+}
+
+/// Builds the same commit again after the farm has lost its disk, with a bucket and without one.
 async fn lost_cache(tools: &Tools, plain: &mut Farm, job: &Job, table: &mut Table) -> Result<()> {
     let s3 = S3::start(tools, "127.0.0.1").await?;
     let (bucket, endpoint) = (format!("--s3-bucket={BUCKET}"), format!("--s3-endpoint=http://{}", s3.behind));
@@ -147,7 +155,7 @@ async fn lost_cache(tools: &Tools, plain: &mut Farm, job: &Job, table: &mut Tabl
     ensure!(!s3.list("manifests/").await?.is_empty(), "nothing was exported:\n{}", farm.said());
     let side = async |side: usize| {
         let farm = if side == 0 { &mut farm } else { &mut *plain };
-        end(farm, "rm", job).await?;
+        lose_disk(farm).await?;
         job.on_the_farm(farm.prepared("build", &[])).await
     };
     let work = format!("{}, the same commit with a lost cache that is in S3", job.project.language);

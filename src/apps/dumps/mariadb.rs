@@ -3,6 +3,7 @@
 //! A dump is the SQL of `mariadb-dump`, compressed with zstd. No other session can share its snapshot, so the rows of
 //! each table are counted in the SQL as it passes, and a restored database must have exactly those.
 
+mod broken_views;
 mod client;
 mod rows;
 
@@ -16,6 +17,7 @@ use bko_apps_addons_core::mariadb::DUMP_ARGUMENTS;
 use jiff::Timestamp;
 use serde_json::Value;
 
+use self::broken_views::BrokenViews;
 use self::client::Client;
 use self::rows::RowCounter;
 use crate::fetch::{Chosen, Fetched};
@@ -55,27 +57,29 @@ pub(crate) fn take(job: &Job<'_>) -> anyhow::Result<()> {
     let (recipients, client) = (job.all_recipients()?, connect(job)?);
     // `mariadb-dump` leaves out the default collation of the database, which later tables get.
     let collation = client.ask("SELECT @@collation_database")?;
+    let broken = BrokenViews::find(&client)?;
     let (version, at) = (client.version()?, Timestamp::now());
-    let mut dump = Program::start(client.command("mariadb-dump").args(DUMP_ARGUMENTS))?;
+    let mut dump = Program::start(client.command("mariadb-dump").args(broken.exclusions()).args(DUMP_ARGUMENTS))?;
     let mut sql = BufReader::with_capacity(CHUNK, dump.child.stdout.take().context("no pipe")?);
     let mut counter = RowCounter::default();
     let digest = write_encrypted(job, &recipients, |cipher| {
         let mut compressed = zstd::Encoder::new(cipher, COMPRESSION_LEVEL)?;
         writeln!(compressed, "ALTER DATABASE COLLATE {collation};")?;
+        broken.write_comments(&mut compressed)?;
         counter.copy(&mut sql, &mut compressed)?;
         compressed.finish().map(drop)
     });
     let digest = digest.context("cannot write the dump to the Job's disk")?;
     dump.finish()?;
-    let (counts, key) = (counter.finish()?, job.key_id()?);
-    job.write_note(&Taken { at, snapshot: Value::Null, counts, version, digest, key, settings: String::new() })
+    let (counts, key, warning) = (counter.finish()?, job.key_id()?, broken.warning());
+    job.write_note(&Taken { at, snapshot: Value::Null, counts, version, digest, key, settings: String::new(), warning })
 }
 
 /// Restores the dump into a temporary server. A failure is only noted, since the dump is stored all the same.
 pub(crate) fn prove(job: &Job<'_>) -> anyhow::Result<()> {
     let taken = job.note::<Taken>()?;
     let proof = match space::check(job.scratch, Priority::Optional, 0, taken.digest.size) {
-        Ok(()) => verify(job, &taken).map(|()| None),
+        Ok(()) => verify(job, &taken).map(|()| taken.warning.clone()),
         Err(failure) => Err(failure.into()),
     };
     // The server may have filled the disk. If no verdict can be written even so, the upload says that.

@@ -52,6 +52,8 @@ pub(crate) struct Taken {
     pub(crate) key: String,
     /// Those of the database and its role, sealed.
     pub(crate) settings: String,
+    /// What the dump leaves out.
+    pub(crate) warning: Option<String>,
 }
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
@@ -86,7 +88,7 @@ pub(crate) fn take(
     // A session that has failed has taken its snapshot along, and knows the cause.
     let digest = session.finish().and(dumped).map_err(explain)?;
     let (counts, version) = (Counts::parse(&printed)?, major("pg_dump")?);
-    Ok(Taken { at, snapshot, counts, version, digest, key: job.key_id()?, settings })
+    Ok(Taken { at, snapshot, counts, version, digest, key: job.key_id()?, settings, warning: None })
 }
 
 fn dump(

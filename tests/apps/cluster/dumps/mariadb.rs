@@ -52,3 +52,25 @@ pub(super) async fn a_dump_of_mysql_is_imported_backed_up_and_restored(cluster: 
     ensure!(server.sql("CALL add_post(' x '); SELECT title FROM posts WHERE id = 4").await? == "x");
     server.stop()
 }
+
+pub(super) async fn a_broken_view_does_not_stop_the_backup(cluster: Arc<Cluster>) -> Result<()> {
+    let servers = servers(&cluster).await?;
+    let server = MariaDb::start("mariadb-views").await?;
+    server
+        .sql(
+            "CREATE TABLE kept (n int, old int); INSERT kept VALUE (7, 0); CREATE TABLE gone (n int);
+             CREATE VIEW good AS SELECT n FROM kept; CREATE VIEW `no table` AS SELECT n, 'a\nb' AS t FROM gone;
+             CREATE VIEW no_column AS SELECT old FROM kept; CREATE VIEW on_top AS SELECT * FROM no_column;
+             DROP TABLE gone; ALTER TABLE kept DROP old",
+        )
+        .await?;
+    let report = server.job(servers, "views.mariadb").await?.back_up(NAME).await?;
+    let warning = report.warning.as_deref().unwrap_or_default();
+    ensure!(report.unproved.is_none() && warning.ends_with(": no table, no_column, on_top"), "{report:?}");
+
+    server.sql("CREATE OR REPLACE DATABASE app").await?;
+    server.job(servers, "views.mariadb").await?.restore().await?;
+    let restored = server.sql("SHOW TABLES; SELECT n FROM good").await?;
+    ensure!(restored == "good\nkept\n7", "{restored}");
+    server.stop()
+}

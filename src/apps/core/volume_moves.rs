@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::error::{Problem, Reason};
+
 use crate::api::{AppSpec, Process};
 use crate::restore_point::{Moves, original_name};
 
@@ -47,6 +49,23 @@ pub fn reverted<'a>(present: &'a AppSpec, new: &'a AppSpec) -> Option<(&'a str, 
             (original != copy.name && other.name.starts_with(original)).then_some((&*copy.name, &*other.name))
         })
     })
+}
+
+/// Whether a deploy may mount the volumes of the file `place`. After a rollback of data, that file may still name a
+/// volume with the data that the rollback has left behind. `switch_to` has the names that the deployer has agreed to.
+///
+/// # Errors
+/// It would return to such a volume.
+#[doc(hidden)]
+pub fn check(present: &AppSpec, place: &str, new: &AppSpec, switch_to: &[String]) -> Result<(), Problem> {
+    match reverted(present, new) {
+        Some((copy, other)) if switch_to.iter().all(|agreed| agreed != other) => {
+            let why = format!("{place} mounts the volume {other}, which a rollback has replaced with {copy}");
+            let hint = format!("write {copy} in its place, or pass `--switch-to {other}` to mount {other}");
+            Err(Problem::new(Reason::Refused, why).hint(hint))
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -30,16 +30,9 @@ pub(super) async fn require_consent_on(ctx: &Context, app: &App, deploy: &Deploy
     switches::check(app, file, live, &config_vars, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
 }
 
-/// After a rollback of data, `shpyrd.yaml` may still name a volume with the data that the rollback has left behind.
 fn keep_restored_volumes(app: &App, deploy: &Deploy) -> Outcome {
     let Some(Settings { place, spec }) = &deploy.settings else { return Ok(()) };
-    match volume_moves::reverted(&app.spec, spec) {
-        Some((copy, other)) if deploy.switch_to.iter().all(|agreed| agreed != other) => {
-            let why = format!("{place} mounts the volume {other}, which a rollback has replaced with {copy}");
-            Err(refused(why).hint(format!("write {copy} in its place, or pass `--switch-to {other}` to mount {other}")))
-        }
-        _ => Ok(()),
-    }
+    volume_moves::check(&app.spec, place, spec, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
 }
 
 /// What a new release switches. A rollback does so as a side effect, which its user may not expect.

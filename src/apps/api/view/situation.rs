@@ -82,7 +82,9 @@ fn advice(reason: &str) -> Option<&'static str> {
             "remove that key from shpyrd.yaml, or ask an admin of the project to set it: `access` under Access, and \
              `exposure` with `bko-install app exposure`"
         }
-        "SwitchRefused" => "change `bindings` in shpyrd.yaml, or attach the other add-on in place of the current one",
+        "SwitchRefused" => {
+            "in shpyrd.yaml, name the add-ons and volumes that the app uses now, or deploy with `--switch-to NAME`"
+        }
         WAITING_FOR_ACCEPTANCE => "read the rehearsal's report, and then accept it or discard the change",
         "Cancelled" => "the cancelled change is still in the app's settings; try again, or discard it",
         _ => return None,

@@ -10,7 +10,7 @@ use crate::api::{App, AppPhase, Build, BuildPhase, label};
 use crate::rehearsal_request::is_rehearsal_build;
 use crate::settings_file::opening::Guards;
 use crate::settings_file::source::{Following, SourceFile};
-use crate::{preview, settings_file, sites, switches, validate};
+use crate::{preview, settings_file, sites, switches, validate, volume_moves};
 
 /// The folder in which a new build is to read the file, if it is to.
 pub(super) fn folder(pass: &Pass<'_>, is_automatic: bool) -> Option<String> {
@@ -95,6 +95,7 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     // A preview has no data to lose, and no deployer who could agree.
     if !is_preview {
         switches::check(&app, Some((&file.place, &file.settings.bindings)), live, &config_vars, agreed)
+            .and_then(|()| volume_moves::check(&app.spec, &file.place, &file.settings, agreed))
             .map_err(|why| refusal("SwitchRefused", why))?;
     }
     settings_file::apply(&file.settings, &mut app);

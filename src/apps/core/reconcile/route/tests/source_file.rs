@@ -13,7 +13,10 @@ pub(super) fn after(spec: Value, following: Following, file: &str) -> World {
 }
 
 fn after_build(spec: Value, following: Following, file: &str, is_automatic: bool) -> World {
-    let mut world = World::running(spec);
+    deploy_source(World::running(spec), following, file, is_automatic)
+}
+
+fn deploy_source(mut world: World, following: Following, file: &str, is_automatic: bool) -> World {
     world.observed.answers.random = Some([0; 32]);
     world.edit(json!({"image": null, "source": {"blob": {"sha256": "a".repeat(64)}}}));
     let app = &mut world.observed.app;
@@ -63,6 +66,22 @@ fn a_refused_file_changes_nothing_and_releases_nothing() {
         assert!(ready.reason == reason && ready.message.starts_with("build 1: shpyrd.yaml: "), "{ready:?}");
         assert!(spec.env.is_empty() && spec.access.is_some() && world.status().latest_release == Some(1), "{file}");
     }
+}
+
+#[test]
+fn a_file_returns_to_the_volume_that_a_rollback_has_replaced_only_with_consent() {
+    let deploy = |switch_to: &[&str]| {
+        let mounts = json!([{"name": "data-before-v2", "path": "/data"}]);
+        let mut world = World::new("edge", json!({"processes": {"web": {"volumes": mounts}}}));
+        world.edit_volume(json!({"metadata": {"name": "data-before-v2"}}));
+        world.run();
+        let following = Following { switch_to: switch_to.iter().map(ToString::to_string).collect(), ..by(true) };
+        deploy_source(world, following, "processes: {web: {volumes: [{name: data, path: /data}]}}", false)
+    };
+    let mounted = |world: &World| world.observed.app.spec.processes["web"].volumes[0].name.clone();
+    let refused = deploy(&[]);
+    assert_eq!((&*refused.status().conditions[0].reason, &*mounted(&refused)), ("SwitchRefused", "data-before-v2"));
+    assert_eq!(mounted(&deploy(&["data"])), "data");
 }
 
 #[test]

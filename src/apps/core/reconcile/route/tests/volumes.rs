@@ -6,7 +6,7 @@ use super::{World, merge};
 use crate::api::{Restored, VolumePhase, annotation};
 
 impl World {
-    fn edit_volume(&mut self, patch: Value) {
+    pub(super) fn edit_volume(&mut self, patch: Value) {
         let new = json!({
             "apiVersion": "shpyrd.io/v1alpha1", "kind": "Volume", "spec": {"size": "1Gi"},
             "metadata": {"name": "data", "namespace": "app-shop", "uid": "data"},

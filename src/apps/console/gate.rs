@@ -77,6 +77,11 @@ impl Gate {
         self.watched.send_modify(|watched| *watched = (watched.0 + 1, Arc::new(route)));
     }
 
+    /// For a site, the name of its app's Ingress.
+    pub(crate) fn parent(&self) -> Option<String> {
+        self.watched.borrow().1.parent.clone()
+    }
+
     /// A look that begins after this call.
     pub(crate) async fn look(&self) -> Look {
         self.look_after(self.begun.load(Ordering::SeqCst)).await

@@ -1,6 +1,6 @@
 //! What an app's Ingress says about its sleep, and what a request changes. Pure.
 
-use bko_apps_core::edge::{SleepState, annotation};
+use bko_apps_core::edge::{SITE_OF_LABEL, SleepState, annotation, route_name};
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::ResourceExt as _;
 
@@ -11,6 +11,8 @@ pub(crate) struct Route {
     pub(crate) sleep: Option<SleepState>,
     /// Whether a browser gets a page instead of being held.
     pub(crate) shows_page: bool,
+    /// For the Ingress of a site, the name of its app's, which has the state of the sleep.
+    pub(crate) parent: Option<String>,
 }
 
 impl Route {
@@ -22,6 +24,7 @@ impl Route {
             // A state of a later version is left to the controller that wrote it.
             sleep: annotations.get(annotation::SLEEP).map(|text| SleepState::parse(text).unwrap_or(SleepState::Waking)),
             shows_page: annotations.get(annotation::RESUMING).is_some_and(|text| text == "page"),
+            parent: ingress.labels().get(SITE_OF_LABEL).map(|app| route_name(app)),
         }
     }
 

@@ -94,14 +94,17 @@ impl Waker {
 
     /// Wakes the app of a host, and waits for it at most for [`HOLD`].
     pub(crate) async fn check(&self, host: &str, can_reload: bool) -> Outcome {
-        let Ok(Some(gate)) = timeout(CATCH_UP, self.find(host)).await else { return Outcome::Unknown };
+        let Ok(Some(own)) = timeout(CATCH_UP, self.find(host)).await else { return Outcome::Unknown };
+        // A site waits at the gate of its app.
+        let parent = own.parent().and_then(|name| self.index.borrow().gates.get(&name).cloned());
+        let (is_site, gate) = (parent.is_some(), parent.unwrap_or(own));
         let Ok(_place) = gate.room.try_acquire() else { return Outcome::Crowded };
         let (_held, mut has_failed) = (self.metrics.hold(), false);
         let hold = async {
             let mut look = gate.look().await;
             loop {
                 match &*look.route {
-                    route if !route.hosts.iter().any(|own| own == host) => return Outcome::Unknown,
+                    route if !is_site && !route.hosts.iter().any(|own| own == host) => return Outcome::Unknown,
                     route if !route.holds() => return Outcome::Passed,
                     route if route.shows_page && can_reload => return Outcome::Page,
                     _ => has_failed = look.has_failed,

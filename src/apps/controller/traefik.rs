@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use bko_apps_core::edge::{ADMIN_PORT, provided};
+use bko_apps_core::edge::{ADMIN_PORT, provided, site_service_prefix};
 use bko_apps_core::reconcile::Unavailable::{self, Away};
 use bko_runtime::http_client::{self, Proxy, causes, read_bounded, tls};
 use reqwest::Client;
@@ -59,14 +59,21 @@ fn counters(metrics: &str) -> Option<BTreeMap<String, u64>> {
     metrics.contains("traefik_config_reloads_total").then_some(counts)
 }
 
-/// The services that no router reaches without the waking check.
+/// The services of apps that no router reaches without the waking check, not even that of a site.
 fn with_check(routers: Vec<Router>) -> BTreeSet<String> {
     let mut all = BTreeMap::new();
     for Router { service, provider, middlewares } in routers {
         let name = if service.contains('@') { service } else { format!("{service}@{provider}") };
         *all.entry(name).or_insert(true) &= middlewares.iter().any(|one| one == provided::WAKING);
     }
-    all.into_iter().filter_map(|(name, is_checked)| is_checked.then_some(name)).collect()
+    let are_sites_checked = |service: &str| {
+        let prefix = site_service_prefix(service);
+        all.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix)).all(|(_, is_checked)| *is_checked)
+    };
+    all.iter()
+        .filter(|(name, is_checked)| **is_checked && are_sites_checked(name))
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 #[cfg(test)]
@@ -94,5 +101,17 @@ mod tests {
         let routers =
             json!([router("a", waking), router("b", other), router("b", waking), {"service": "api@internal"}]);
         assert_eq!(with_check(bko_base::json::from_value(&routers).unwrap()), ["a@kubernetes".to_owned()].into());
+    }
+
+    #[test]
+    fn an_app_is_checked_only_if_its_sites_are() {
+        let router = |service: &str, check: &str| Router {
+            service: service.into(),
+            provider: "kubernetes".into(),
+            middlewares: vec![check.into()],
+        };
+        let (app, site) = ("a@kubernetes", site_service_prefix("a@kubernetes") + "admin-80");
+        let is_checked = |check| with_check(vec![router(app, provided::WAKING), router(&site, check)]).contains(app);
+        assert_eq!([provided::WAKING, provided::RETRY].map(is_checked), [true, false]);
     }
 }

@@ -100,7 +100,7 @@ pub mod annotation {
     pub const ACCESS_OF: &str = "shpyrd.io/access-of";
     /// Its [`super::CertificateRequest`]s, as a JSON list.
     pub const CERTIFICATES: &str = "shpyrd.io/certificates";
-    /// Its [`super::SleepState`]. It is there exactly while the Ingress has the waking check.
+    /// Its [`super::SleepState`]. The Ingress of `web` has it exactly while it has the waking check.
     pub const SLEEP: &str = "shpyrd.io/sleep";
     /// `page`, if a browser is shown a page while the app wakes.
     pub const RESUMING: &str = "shpyrd.io/resuming";

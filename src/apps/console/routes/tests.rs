@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request};
-use bko_apps_core::edge::{NAMESPACE, annotation};
+use bko_apps_core::edge::{NAMESPACE, SITE_OF_LABEL, annotation, route_name};
 use bko_runtime::lock;
 use bko_runtime::requests::Requests;
 use k8s_openapi::api::networking::v1::Ingress;
@@ -39,7 +39,8 @@ impl Api {
     fn ingress(&self) -> Value {
         let mut annotations = json!({annotation::RESUMING: "page"});
         self.sleep.iter().for_each(|state| annotations[annotation::SLEEP] = json!(state));
-        let metadata = json!({"name": "shop", "resourceVersion": self.version.to_string(), "annotations": annotations});
+        let version = self.version.to_string();
+        let metadata = json!({"name": route_name("shop"), "resourceVersion": version, "annotations": annotations});
         json!({"metadata": metadata, "spec": {"rules": [{"host": HOST}]}})
     }
 
@@ -150,6 +151,20 @@ async fn a_thousand_requests_wake_once_and_pass_when_the_check_is_off() {
     let api = lock(&world.api);
     assert_eq!((api.patches, world.console.metrics.wakes.get()), (1, 1));
     assert!(api.reads <= 4, "{} reads", api.reads);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_to_a_site_wakes_its_app_and_waits_for_it() {
+    let (world, host) = (World::new(Some("asleep")), "admin--shop.example.test");
+    let site =
+        json!({"metadata": {"name": "site", "labels": {SITE_OF_LABEL: "shop"}}, "spec": {"rules": [{"host": host}]}});
+    world.console.waker.observe(None, Some(&bko_base::json::from_value(&site).unwrap()));
+    let held = world.get(LAST, &[("x-forwarded-host", host)]);
+    a_while().await;
+    assert!(world.state() == "waking" && !held.is_finished());
+    world.set(None);
+    world.report();
+    assert_eq!(held.await.unwrap().0, 200);
 }
 
 #[tokio::test(start_paused = true)]

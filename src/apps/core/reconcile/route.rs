@@ -141,7 +141,7 @@ impl Route {
         }
         let mut objects = Vec::new();
         if let Some(owner) = &edge.owner {
-            objects.extend(self.sites.iter().flat_map(|site| site.edge_objects(pass, owner)));
+            objects.extend(self.sites.iter().flat_map(|site| site.edge_objects(pass, owner, self.sleep.has_check())));
         }
         let others = replace(pass, &objects, of_sites);
         pass.plan.writes.extend(removal(&others).writes);
@@ -152,7 +152,8 @@ impl Route {
         let keeps_connections = !is_rolling && !web::is_ending(pass) && web::is_unchanged_for(pass, STEADY);
         let mut route = self.hosts.route(pass, owner, pass.app.spec.access.unwrap_or_default());
         route.annotations.extend(self.sleep.annotations(pass));
-        route.backend = backend::choose(pass, route.annotations.contains_key(edge::annotation::SLEEP));
+        route.has_waking_check = self.sleep.has_check();
+        route.backend = backend::choose(pass, route.has_waking_check);
         route.protocol = web::protocol(pass);
         route.keeps_connections = keeps_connections;
         route.objects()

@@ -87,6 +87,8 @@ pub(crate) struct EdgeRoute<'a> {
     pub(crate) annotations: Annotations,
     pub(crate) access: Access,
     pub(crate) is_in_maintenance: bool,
+    /// Whether requests wait until the app is awake.
+    pub(crate) has_waking_check: bool,
     pub(crate) protocol: Protocol,
     pub(crate) keeps_connections: bool,
     pub(crate) settings: EdgeSettings,
@@ -157,7 +159,7 @@ impl EdgeRoute<'_> {
             self.hsts(),
             self.settings.compress.then_some(provided::COMPRESS),
             self.is_in_maintenance.then_some(provided::MAINTENANCE),
-            self.annotations.contains_key(annotation::SLEEP).then_some(provided::WAKING),
+            self.has_waking_check.then_some(provided::WAKING),
             // Traefik's retry damages answers in HTTP/2.
             (self.protocol != Protocol::H2c).then_some(provided::RETRY),
         ];

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use super::Length;
 use super::project::{Project, ask, post};
-use crate::world::{World, all, mentions, text};
+use crate::world::{ECHO, World, all, mentions, text, write};
 
 const NAPPING: &str = "napping";
 const FIRST_REQUESTS: usize = 1000;
@@ -32,7 +32,11 @@ pub(super) async fn story(world: &World, length: Length) -> Result<()> {
         if length == Length::Long { a_slow_start_is_awaited(Project { world, name: "sluggish" }).await } else { Ok(()) }
     };
     let (quick, slow) = tokio::join!(wakes(Project { world, name: NAPPING }, length), slow);
-    all([quick, slow])
+    let site = match length {
+        Length::Long => Box::pin(a_site_wakes_its_app(Project { world, name: "sited" })).await,
+        Length::Short => Ok(()),
+    };
+    all([quick, slow, site])
 }
 
 /// Floods the app that [`story`] has left. That fills two cores, so it runs alone.
@@ -137,6 +141,29 @@ async fn a_slow_start_is_awaited(app: Project<'_>) -> Result<()> {
         let browser = ask(client.get(app.url("/")).header("Accept", "text/html"));
         tokio::try_join!(post(client.clone(), app.url("/"), "patient".repeat(300_000)), browser)?;
         ensure!(begun.elapsed() >= SLOW_START, "the app has not waited, so neither has the edge");
+        Ok(())
+    })
+    .await
+}
+
+async fn a_site_wakes_its_app(app: Project<'_>) -> Result<()> {
+    app.stage("a request to a site", async {
+        app.world.sh("", &format!("mkdir {0}; bko-install app create {0}", app.name)).await?;
+        let panel = json!({"port": 8080, "sites": {"panel": {}}});
+        let mut processes = json!({"web": sleeps("wait"), "panel": panel});
+        for process in ["web", "panel"] {
+            processes[process]["resources"] = json!({"requests": {"cpu": "5m", "memory": "16Mi"}});
+        }
+        let file = json!({"name": app.name, "processes": processes, "rollout": {"watch": "0s"}});
+        write(&format!("{}/shpyrd.yaml", app.name), file.to_string())?;
+        app.app(&format!("deploy --image {}/{ECHO}", app.world.node.registry_address())).await?;
+        let host = format!("panel--{}", app.host());
+        app.serves(&host).await?;
+
+        is_at_zero(app).await?;
+        let seen = ask(app.world.internet.visitor()?.build()?.get(format!("https://{host}/"))).await?;
+        ensure!(text(&seen["pod"]).starts_with("sited-panel-"), "{seen}");
+        ensure!(!app.instances().await?.is_empty(), "the site has answered, but web still sleeps");
         Ok(())
     })
     .await

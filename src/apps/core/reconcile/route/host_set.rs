@@ -54,6 +54,7 @@ impl HostSet {
             annotations,
             access,
             is_in_maintenance: pass.app.spec.maintenance,
+            has_waking_check: false,
             protocol: Protocol::Http,
             keeps_connections: false,
             settings,

@@ -120,12 +120,13 @@ impl SiteRoute {
         format!("site--{}", self.name)
     }
 
-    /// Its objects in the edge's namespace.
-    pub(super) fn edge_objects(&self, pass: &Pass<'_>, owner: &str) -> Vec<Value> {
+    /// Its objects in the edge's namespace. The state of the app's sleep is only on the route of `web`.
+    pub(super) fn edge_objects(&self, pass: &Pass<'_>, owner: &str, has_waking_check: bool) -> Vec<Value> {
         let Some(target) = self.target.as_ref().ok().filter(|_| self.hosts.is_served()) else { return Vec::new() };
         let service = live::find(&pass.observed.objects, "Service", &self.service_name());
         let mut route = self.hosts.route(pass, owner, self.access);
         route.site = Some(&self.name);
+        route.has_waking_check = has_waking_check;
         route.protocol = target.protocol;
         route.backend = service.and_then(|service| service.cluster_ip()).map(Backend::at);
         // Only the instances of `web` have Services of their own.

@@ -38,6 +38,11 @@ impl Sleep {
         Self { dormancy: Dormancy { woken: woken(pass), ..Dormancy::default() }, ..Self::default() }
     }
 
+    /// Whether the routes of the app and of its sites have the waking check.
+    pub(super) fn has_check(&self) -> bool {
+        self.state.is_some()
+    }
+
     /// Those of the Ingress.
     pub(super) fn annotations(&self, pass: &Pass<'_>) -> BTreeMap<&'static str, String> {
         let all = [

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{OWN, World, text};
 use crate::api::Access;
-use crate::edge::{self, HostRecords, provided};
+use crate::edge::{self, HostRecords, Traffic, provided};
 use crate::preview::Terms;
 use crate::reconcile::context::Pass;
 use crate::reconcile::{guard, has_access, own_address};
@@ -52,6 +52,22 @@ fn a_site_has_its_own_route_sign_in_and_policy() {
     world.settle();
     assert!(of_site(&world, "Ingress").is_null() && world.object("Service", "site--admin").is_null());
     assert_eq!(world.hosts(), [OWN]);
+}
+
+#[test]
+fn a_site_has_the_waking_check_while_its_app_sleeps() {
+    let mut spec = with_site(json!({"access": "authenticated"}));
+    spec["processes"]["web"] = json!({"sleep": {"after": "10s"}});
+    let mut world = World::running(spec);
+    assert!(!middlewares(&world).contains(provided::WAKING));
+    world.traffic = Traffic::Checked;
+    world.run();
+    assert_eq!(world.object("Deployment", "shop-web")["spec"]["replicas"], 0);
+    assert_eq!(middlewares(&world), [provided::AUTHENTICATED, provided::WAKING, provided::RETRY].join(","));
+
+    world.edit(json!({"processes": {"web": {"sleep": null}}}));
+    world.run();
+    assert!(!middlewares(&world).contains(provided::WAKING));
 }
 
 #[test]

@@ -93,7 +93,7 @@ impl From<&App> for Project {
             release: status.and_then(|status| status.live_release),
             url: status.and_then(|status| status.url.clone()),
             processes: status.map(|status| status.processes.clone()).unwrap_or_default(),
-            created_at: app.creation_timestamp(),
+            created_at: crate::ops::kept::original_creation(&app.metadata),
             live_at: status.and_then(|status| status.live_at.clone()),
             trouble: crate::ops::instances::stopped(app)
                 .or_else(|| Some(Situation::of(app)).filter(|it| it.needs_person).map(|it| it.why)),

@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use super::data_object::DataObject;
 use super::objects::{decode, is, section};
-use crate::ops::kept::CREATED_AT;
+use crate::ops::kept::{CREATED_AT, original_creation};
 
 /// The fields of an archived App's spec that a restore reads.
 #[derive(Default, Deserialize)]
@@ -82,7 +82,11 @@ fn try_adapt(object: &mut Value) -> Result<()> {
     } else if is::<Secret>(object) && Live(object).namespace() == Some(edge::NAMESPACE) {
         // A certificate with this label would be deleted before its app asks for it again.
         remove(object, "/metadata/labels", CertificateRecord::LABEL);
-    } else if object["apiVersion"] == API_VERSION && !is_history(object) {
+    } else if is_history(object) {
+        let mut metadata: ObjectMeta = section(object, "metadata")?;
+        keep_creation_time(&mut metadata);
+        object["metadata"] = json::to_value(&metadata);
+    } else if object["apiVersion"] == API_VERSION {
         remove(object, "", "status");
     }
     Ok(())
@@ -92,6 +96,13 @@ fn try_adapt(object: &mut Value) -> Result<()> {
 fn is_history(object: &Value) -> bool {
     let has_ended = |build: Build| build.phase().has_ended();
     is::<Release>(object) || (is::<Build>(object) && decode(object).is_ok_and(has_ended))
+}
+
+/// The API server gives a restored object the time of the restore.
+fn keep_creation_time(metadata: &mut ObjectMeta) {
+    if let Some(created) = original_creation(metadata) {
+        metadata.set_annotation(CREATED_AT, &created.0.to_string());
+    }
 }
 
 /// Removes a key from the map at a JSON pointer, if both exist.
@@ -108,9 +119,7 @@ fn adapt_app(app: &mut Value) -> Result<()> {
     // Sources, images and the hashes of environments are named after the project's id, which defaults to the UID.
     app["spec"]["id"] = spec.id.or_else(|| metadata.uid.clone()).into();
     // The project's audit trail begins at its first creation, and not at the restore.
-    if let Some(created) = metadata.creation_timestamp.clone().filter(|_| metadata.annotation(CREATED_AT).is_none()) {
-        metadata.set_annotation(CREATED_AT, &created.0.to_string());
-    }
+    keep_creation_time(&mut metadata);
     // Without a live release to return to, the requested source is built.
     if status.live_release.is_none() && spec.source.is_some() {
         metadata.set_annotation(annotation::REBUILD_AT, "restored");
@@ -234,6 +243,16 @@ mod tests {
             adapt(&mut app);
             assert_eq!(app["metadata"]["annotations"][CREATED_AT], "2027-01-01T00:00:00Z");
         }
+    }
+
+    #[test]
+    fn a_release_keeps_its_age() {
+        let mut release = saved("Release", json!({}), json!({}));
+        release["metadata"]["creationTimestamp"] = "2027-01-01T00:00:00Z".into();
+        adapt(&mut release);
+        release["metadata"]["creationTimestamp"] = "2028-01-01T00:00:00Z".into();
+        let created = original_creation(&section(&release, "metadata").unwrap()).unwrap();
+        assert_eq!(created.0.to_string(), "2027-01-01T00:00:00Z");
     }
 
     #[test]

@@ -23,6 +23,7 @@ use super::health::{Health, warn_if_stale};
 use super::session::{Cli, age, cell};
 use crate::api::Backend;
 use crate::ops::inspect::{Info, scaling_warning, source_warning};
+use crate::ops::kept::original_creation;
 use crate::ops::{Cause, Outcome, activity, domains, ready};
 
 pub(super) fn version(number: Option<u32>) -> String {
@@ -258,7 +259,7 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
 
 /// The spec, status, phase and creation time of a resource as one JSON object, without the controller's own fields.
 pub(super) fn flat(meta: &ObjectMeta, spec: &impl Serialize, status: &impl Serialize, phase: impl Serialize) -> Value {
-    let parts = [to_value(spec), to_value(status), json!({"phase": phase, "createdAt": meta.creation_timestamp})];
+    let parts = [to_value(spec), to_value(status), json!({"phase": phase, "createdAt": original_creation(meta)})];
     let fields = parts.iter().filter_map(Value::as_object).flatten();
     let fields =
         fields.filter(|(key, _)| !matches!(key.as_str(), "basis" | "envHash" | "sourceFile" | "observedGeneration"));
@@ -286,7 +287,7 @@ fn build_row(build: &Build) -> [String; 7] {
         short(build.spec.revision.as_deref()),
         format!("{}/{}", status.cached_steps, status.total_steps),
         cell(took.map(|seconds| format!("{seconds}s"))),
-        age(build.metadata.creation_timestamp.as_ref()),
+        age(original_creation(&build.metadata).as_ref()),
         cell(status.failure.map(|failure| failure.reason).or(status.digest)),
     ]
 }

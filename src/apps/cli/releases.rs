@@ -12,6 +12,7 @@ use super::inspect::{cause_fields, fields, flat, image_name, process_image_names
 use super::session::{Cli, age, cell, list};
 use crate::api::Backend;
 use crate::ops::inspect::Types;
+use crate::ops::kept::original_creation;
 use crate::ops::{Cause, Outcome};
 
 fn describe(one: &Release) -> Value {
@@ -82,7 +83,7 @@ pub(super) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
             short(spec.revision.as_deref()),
             cell(release.commit().map(|commit| bko_base::printable::clip(&commit.author, 20))),
             cell(spec.actor.as_ref()),
-            age(release.metadata.creation_timestamp.as_ref()),
+            age(original_creation(&release.metadata).as_ref()),
             cell(subject(release).map(|subject| bko_base::printable::clip(&subject, 50))),
             spec.note.clone().unwrap_or_default(),
         ]
@@ -117,7 +118,7 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Subject", spec.subject.clone()),
         ("Note", spec.note.clone()),
         ("Actor", spec.actor.clone()),
-        ("Age", Some(age(release.metadata.creation_timestamp.as_ref()))),
+        ("Age", Some(age(original_creation(&release.metadata).as_ref()))),
         ("Revision", spec.revision.clone()),
         ("Commit", release.commit().map(|commit| commit.subject)),
         ("Author", release.commit().map(|commit| commit.author)),

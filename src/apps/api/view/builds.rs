@@ -6,6 +6,7 @@ use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::ops::kept::original_creation;
 use crate::ops::snapshot::Snapshot;
 use crate::ops::{Cause, ready};
 
@@ -55,7 +56,7 @@ impl BuildSummary {
             revision: spec.revision.clone(),
             automatic: spec.automatic,
             strategy: status.strategy,
-            created_at: build.creation_timestamp(),
+            created_at: original_creation(&build.metadata),
             millis: span.map(|(start, end)| end.0.as_millisecond() - start.0.as_millisecond()),
             started_at: status.started_at,
             total_steps: status.total_steps,

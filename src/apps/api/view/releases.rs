@@ -6,11 +6,11 @@ use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, ReleaseSpec, Re
 use bko_apps_core::command::without_supervisor;
 use bko_apps_core::validate::RELEASE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::ops::kept::original_creation;
 use crate::ops::snapshot::Snapshot;
 use crate::ops::variables::Differences;
 use crate::ops::{Cause, ready};
@@ -78,7 +78,7 @@ impl ReleaseSummary {
             commit_author: release.commit().map(|commit| commit.author),
             build: spec.build,
             rollback_to: spec.rollback_to,
-            created_at: release.creation_timestamp(),
+            created_at: original_creation(&release.metadata),
             live_at: release.status.as_ref().and_then(|status| status.live_at.clone()),
             has_command: spec.processes.contains_key(RELEASE),
             trimmed: release.is_trimmed(),
@@ -218,6 +218,8 @@ fn fields(process: &Process) -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
+    use kube::ResourceExt as _;
+
     use super::super::snapshot;
     use super::*;
     use crate::ops::not_ready_for;

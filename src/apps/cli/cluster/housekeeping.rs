@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::backup::orphans::{self, Orphan};
+use crate::ops::kept::original_creation;
 use crate::ops::safety::Objects;
 use crate::ops::{Outcome, ask};
 
@@ -125,7 +126,7 @@ fn old_build(release: &Release, builds: &[Build], now: Timestamp) -> Option<Item
     let build =
         builds.iter().find(|it| it.metadata.namespace == release.metadata.namespace && it.spec.number == number);
     // A pruned build was at least as old as its release.
-    let built = build.map_or(&release.metadata, |build| &build.metadata).creation_timestamp.as_ref()?.0;
+    let built = original_creation(build.map_or(&release.metadata, |build| &build.metadata))?.0;
     (now.duration_since(built) > OLD_BUILD).then(|| Item {
         kind: "oldBuild",
         app: app.into(),
@@ -140,7 +141,7 @@ fn orphaned_backups(Orphan { data, until, folders }: Orphan) -> Item {
         kind: "orphanedBackups",
         app: data.project,
         description,
-        action: format!("delete {}", folders.join(" and ")),
+        action: format!("delete {}, unless another cluster or a recovery needs that data", folders.join(" and ")),
     }
 }
 

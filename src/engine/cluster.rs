@@ -20,6 +20,7 @@ pub(crate) mod leader;
 mod list;
 pub mod lock;
 pub mod observe;
+mod owners;
 pub mod prune_candidates;
 pub mod record;
 mod refusal;

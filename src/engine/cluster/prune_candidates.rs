@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Whether this object of an own component is a volume or a claim, or a custom resource that owns a claim, as a
-    /// database does. The garbage collector deletes a claim with its owner.
+    /// database does, perhaps through a StatefulSet. The garbage collector deletes a claim with its owner.
     pub(crate) async fn holds_own_data(&self, id: &ObjectId, live: &Value) -> Result<bool, RequestError> {
         if Live(live).label(OWN_LABEL).is_none() {
             return Ok(false);
@@ -96,8 +96,8 @@ impl Cluster {
             Err(RequestError::Forbidden { .. }) if id.namespace.is_none() => return Ok(true),
             claims => claims?,
         };
-        let mut owners = claims.iter().flat_map(|claim| claim.metadata.owner_references.iter().flatten());
-        Ok(owners.any(|owner| Some(owner.uid.as_str()) == Live(live).uid()))
+        let claims = claims.into_iter().map(|claim| claim.metadata).collect();
+        Box::pin(self.owns_any(Live(live).uid().unwrap_or_default(), claims)).await
     }
 
     /// Objects of a namespace that are neither recorded nor made by Kubernetes

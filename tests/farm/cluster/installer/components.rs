@@ -94,6 +94,7 @@ items:
 - {apiVersion: NS.example.org/v1, kind: Widget, metadata: {name: one}}
 - {apiVersion: NS.example.org/v1, kind: Vault, metadata: {name: one}}
 - {apiVersion: NS.example.org/v1, kind: Gadget, metadata: {name: one}}
+- {apiVersion: NS.example.org/v1, kind: Fleet, metadata: {name: one}}
 - {apiVersion: v1, kind: Namespace, metadata: {name: NS-data}}
 - {apiVersion: v1, kind: Namespace, metadata: {name: NS-empty}}
 - apiVersion: storage.k8s.io/v1
@@ -114,27 +115,30 @@ pub(crate) async fn an_uninstall_keeps_the_data_of_an_own_component(cluster: Arc
     std::fs::create_dir(home.join("shop"))?;
     std::fs::write(home.join("mine.yaml"), format!("{WITHOUT_COMPONENTS}components: [{component}]\n"))?;
     std::fs::write(home.join("shop/data.yaml"), DATA.replace("NS", namespace))?;
-    for kind in ["Widget", "Vault", "Dump", "Gadget", "Part"] {
+    for kind in ["Widget", "Vault", "Dump", "Gadget", "Part", "Fleet", "Shard"] {
         std::fs::write(home.join(format!("shop/{kind}.json")), definition(&farm, kind).to_string())?;
     }
     run_in(&farm, home, "init --profile mine.yaml").await?.expect(0);
     give_claim(&farm, "Widget").await?;
     give_claim(&farm, "Vault").await?;
-    for (kind, owner) in [("Dump", "Widget"), ("Part", "Gadget")] {
+    for (kind, owner) in [("Dump", "Widget"), ("Part", "Gadget"), ("Shard", "Fleet")] {
         let owner = owner_reference(&farm, owner).await?;
         let metadata = json!({"name": "one", "ownerReferences": [owner]});
         let object = json!({"apiVersion": format!("{namespace}.example.org/v1"), "kind": kind, "metadata": metadata});
         objects(&farm, kind).create(&PostParams::default(), &serde_json::from_value(object)?).await?;
     }
+    // The Fleet owns this claim only through the Shard.
+    give_claim(&farm, "Shard").await?;
 
     let out = farm.found("uninstall", &[]).await?.expect(0).out;
-    for (kind, stays) in [("Widget", true), ("Vault", true), ("Dump", true), ("Gadget", false), ("Part", false)] {
+    let kept = ["Widget", "Vault", "Dump", "Fleet", "Shard"].map(|kind| (kind, true));
+    for (kind, stays) in kept.into_iter().chain([("Gadget", false), ("Part", false)]) {
         let line = format!("kept CustomResourceDefinition {}s.{namespace}.example.org: ", kind.to_lowercase());
         assert_eq!(out.contains(&line), stays, "{kind}: {out}");
         assert_eq!(objects(&farm, kind).get("one").await.is_ok(), stays, "{kind}: {out}");
     }
     let data = format!("{namespace}-data");
-    for (namespace, name) in [(namespace, "widget"), (namespace, "vault"), (&data, "files")] {
+    for (namespace, name) in [(namespace, "widget"), (namespace, "vault"), (namespace, "shard"), (&data, "files")] {
         let claim = Api::<PersistentVolumeClaim>::namespaced(farm.client(), namespace).get(name).await?;
         assert!(claim.metadata.deletion_timestamp.is_none(), "{name}: {out}");
     }

@@ -39,14 +39,14 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let mut report =
         Report { name, bytes: taken.digest.size, proof: about.proof, warning, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours {
-        note_expired(&mut report, retire(&place, hours, job.order.place.log, about.is_proved).await);
+        note_expired(&mut report, retire(&place, hours, about.is_proved).await);
     }
     Ok(report)
 }
 
-/// A shorter retention `waits` only with `backup.log`, so an installation of an earlier release expires as it did.
-async fn retire(place: &Place, hours: u32, waits: bool, is_proved: bool) -> anyhow::Result<Vec<String>> {
-    let hours = if waits { promise::in_force_at(place, hours).await? } else { hours };
+/// A shorter retention waits for the dumps that were taken under a longer one.
+async fn retire(place: &Place, hours: u32, is_proved: bool) -> anyhow::Result<Vec<String>> {
+    let hours = promise::in_force_at(place, hours).await?;
     let window = is_proved.then(|| SignedDuration::from_hours(hours.into()));
     let retention = Retention { hours, window, is_verified: |about| About::parse(about).map(|about| about.is_proved) };
     prune(place, &retention, DUMP).await
@@ -110,19 +110,21 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_shorter_retention_of_dumps_waits_where_the_log_is_on() {
-        let root = tempfile::tempdir().unwrap();
-        let (place, now) = (Place::folder(root.path()), Timestamp::now());
+    async fn a_shorter_retention_of_dumps_waits_until_the_longer_one_has_passed() {
+        let now = Timestamp::now();
         let before = |hours| now - SignedDuration::from_hours(hours);
-        for (age, retention) in [(24, 48), (3, 1), (2, 1), (1, 1)] {
-            let file = format!("{}{DUMP}", name(before(age)));
-            let mut upload = Upload::begin_encrypted(&place, &file, before(age)).await.unwrap();
-            upload.write(b"rows").await.unwrap();
-            let mut about = About { is_proved: true, ..About::default() }.to_value();
-            about[promise::FIELD] = retention.into();
-            upload.finish(about).await.unwrap();
+        for (oldest, expired) in [(24, vec![]), (72, vec![name(before(72))])] {
+            let root = tempfile::tempdir().unwrap();
+            let place = Place::folder(root.path());
+            for (age, retention) in [(oldest, 48), (3, 1), (2, 1), (1, 1)] {
+                let file = format!("{}{DUMP}", name(before(age)));
+                let mut upload = Upload::begin_encrypted(&place, &file, before(age)).await.unwrap();
+                upload.write(b"rows").await.unwrap();
+                let mut about = About { is_proved: true, ..About::default() }.to_value();
+                about[promise::FIELD] = retention.into();
+                upload.finish(about).await.unwrap();
+            }
+            assert_eq!(retire(&place, 1, true).await.unwrap(), expired, "{oldest}");
         }
-        assert_eq!(retire(&place, 1, true, true).await.unwrap(), [""; 0]);
-        assert_eq!(retire(&place, 1, false, true).await.unwrap(), [name(before(24))]);
     }
 }

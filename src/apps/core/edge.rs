@@ -57,6 +57,9 @@ pub mod provided {
     pub const AUTHENTICATED: &str = "authenticated@file";
     /// Lets everybody pass, and names those who have signed in.
     pub const IDENTIFIED: &str = "identified@file";
+    /// The first step of both sign-ins. Alone, it only removes forged headers, whatever punctuation their names have.
+    #[doc(hidden)]
+    pub const RECALL: &str = "recall@file";
     /// A chain of checks, each of which holds a request while its app sleeps.
     pub const WAKING: &str = "waking@file";
     /// Answers every request with the maintenance page.

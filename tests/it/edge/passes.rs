@@ -79,7 +79,7 @@ struct Edge {
 }
 
 impl Edge {
-    /// `shop` and `blog` are hosts of one closed route, and `open` is `identified`.
+    /// `shop` and `blog` are hosts of one closed route, `open` is `identified`, and `public` is a public site.
     async fn start() -> Self {
         let console = Arc::new(Console {
             connections: Mutex::default(),
@@ -108,6 +108,7 @@ impl Edge {
             "routers": {
                 "closed": router("Host(`shop`) || Host(`blog`)", provided::AUTHENTICATED),
                 "open": router("Host(`open`)", provided::IDENTIFIED),
+                "public": router("Host(`public`)", provided::RECALL),
             },
             "services": {"app": {"loadBalancer": {"servers": [{"url": played}]}}},
         });
@@ -188,7 +189,7 @@ async fn a_pass_is_repeated_only_for_its_host_and_credentials_and_not_for_long()
 
 #[tokio::test]
 #[ignore = "needs root and Traefik; run make test"]
-async fn behind_the_sign_in_no_punctuation_disguises_a_removed_header() {
+async fn for_an_app_with_a_sign_in_no_punctuation_disguises_a_removed_header() {
     let edge = Edge::start().await;
     let dynamic = file(&apps(&[]), "dynamic.yaml");
     let listed = dynamic["http"]["middlewares"]["strip"]["headers"]["customRequestHeaders"].as_object().unwrap();
@@ -202,6 +203,7 @@ async fn behind_the_sign_in_no_punctuation_disguises_a_removed_header() {
 
     let mut want = json!({"api_key": SHOWN, "x~own": SHOWN});
     assert_eq!(edge.ask("open", "/", &anonymous).await, want);
+    assert_eq!(edge.questions("public", "/", &anonymous, want.clone()).await, 0);
     want["x-shpyrd-user"] = json!("shop session=ana");
     // Some of these are checked, and the others have a pass.
     assert!(edge.questions("shop", "/", &signed_in, want).await < 20);

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
 use super::process::PORT;
-use crate::api::{Access, EdgeSettings, MANAGER, Protocol, RedirectTarget, label};
+use crate::api::{EdgeSettings, MANAGER, Protocol, RedirectTarget, label};
 use crate::edge::{self, annotation, provided};
 
 pub(crate) const MIDDLEWARES: &str = "traefik.ingress.kubernetes.io/router.middlewares";
@@ -85,7 +85,8 @@ pub(crate) struct EdgeRoute<'a> {
     pub(crate) secured: Vec<&'a str>,
     /// Annotations of the main Ingress, with the keys of [`annotation`].
     pub(crate) annotations: Annotations,
-    pub(crate) access: Access,
+    /// The middleware that decides which identity headers a request has, such as a sign-in.
+    pub(crate) identity: Option<&'static str>,
     pub(crate) is_in_maintenance: bool,
     /// Whether requests wait until the app is awake.
     pub(crate) has_waking_check: bool,
@@ -154,7 +155,7 @@ impl EdgeRoute<'_> {
     fn main_route(&self) -> Ingress {
         let middlewares = [
             // A stranger wakes nothing, and learns nothing.
-            provided::sign_in(self.access),
+            self.identity,
             (self.settings.request_headers == Some(true)).then_some(provided::REQUEST_HEADERS),
             self.hsts(),
             self.settings.compress.then_some(provided::COMPRESS),

@@ -10,7 +10,7 @@ use bko_base::object::Live;
 use bko_workload::live;
 use serde_json::Value;
 
-use crate::api::{Access, App};
+use crate::api::{Access, App, AppSpec};
 use crate::edge::{annotation, is_side_route, provided, site_of};
 use crate::preview::Terms;
 use crate::reconcile::context::POLL_INTERVAL;
@@ -62,6 +62,17 @@ pub(super) fn of_site(app: &App, name: &str) -> Access {
     let access = sites::declared(&app.spec.processes).get(name).map_or(OF_LOST_SITE, |site| site.access(&app.spec));
     let of_app = app.spec.access.unwrap_or_default();
     if access.is_more_open_than(of_app) && Terms::of(app).is_some() { of_app } else { access }
+}
+
+/// The first middleware of a route with this access. An app with a sign-in on any route trusts the identity headers,
+/// and the same code may serve its public routes, so these must let no forged one through either.
+pub(super) fn identity_middleware(spec: &AppSpec, access: Access) -> Option<&'static str> {
+    provided::sign_in(access).or_else(|| has_any_sign_in(spec).then_some(provided::RECALL))
+}
+
+fn has_any_sign_in(spec: &AppSpec) -> bool {
+    spec.access.unwrap_or_default() != Access::Public
+        || sites::declared(&spec.processes).values().any(|site| site.access(spec) != Access::Public)
 }
 
 /// The annotation [`annotation::ACCESS_OF`] of an App's Ingress with this access.

@@ -52,7 +52,7 @@ impl HostSet {
             hosts: self.domains.iter().filter(|domain| domain.served).map(|domain| &*domain.host).collect(),
             secured: issued.map(|request| &*request.host).collect(),
             annotations,
-            access,
+            identity: access::identity_middleware(&pass.app.spec, access),
             is_in_maintenance: pass.app.spec.maintenance,
             has_waking_check: false,
             protocol: Protocol::Http,

@@ -55,6 +55,23 @@ fn a_site_has_its_own_route_sign_in_and_policy() {
 }
 
 #[test]
+fn the_public_routes_of_an_app_with_a_sign_in_remove_disguised_headers() {
+    for (of_app, of_admin, want) in [
+        ("public", "public", ["retry@file", "retry@file"]),
+        ("public", "identified", ["recall@file,retry@file", "identified@file,retry@file"]),
+        ("authenticated", "public", ["authenticated@file,retry@file", "recall@file,retry@file"]),
+    ] {
+        let mut spec = with_site(json!({"access": of_admin}));
+        spec["access"] = of_app.into();
+        let world = World::running(spec);
+        let route = &world.observed.edge.route;
+        let of_web = route.iter().find(|it| it["kind"] == "Ingress" && edge::site_of(it).is_none()).unwrap();
+        assert_eq!([text(&of_web["metadata"]["annotations"][MIDDLEWARES]), middlewares(&world)], want);
+        assert!(guard(&world.observed.app, route).is_none());
+    }
+}
+
+#[test]
 fn a_site_has_the_waking_check_while_its_app_sleeps() {
     let mut spec = with_site(json!({"access": "authenticated"}));
     spec["processes"]["web"] = json!({"sleep": {"after": "10s"}});

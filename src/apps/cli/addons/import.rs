@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bko_api_client::{Received, Session};
 use bko_apps_core::bindings::AddonKind;
+use bko_base::error::Failure;
 use clap::Args;
 use futures::TryStreamExt as _;
 use serde_json::json;
@@ -41,17 +42,23 @@ pub(super) async fn run(cli: &Cli, kind: AddonKind, args: ImportArgs) -> Outcome
         app.call("importDatabase", &[kind.name(), &name])?.connect(&ImportStart { format, replace }).await?;
     // A database that cannot take the dump is not backed up for it.
     while !matches!(remote::next::<ImportEnd>(cli, &mut session).await?, Received::Ready(_)) {}
-    let backs_up = !no_backup && app.addon(kind, &name).await?.has_backup_location();
+    let database = if no_backup { None } else { Some(app.addon(kind, &name).await?) };
+    let (backs_up, is_attached) = database.map_or((false, false), |it| (it.has_backup_location(), it.attached));
     // A failed import would leave neither the old data nor the new.
     if replace && !backs_up && !no_backup && kind == AddonKind::MariaDb {
         let why = format!("the installation has no backup location, so {name} was not replaced");
         return Err(refused(why).hint("export the database, and pass --no-backup"));
     }
     let before = if replace && backs_up { Some(back_up(cli, app, kind, &name).await?) } else { None };
+    let way_back = before.as_deref().map(|backup| restore_command(app.name(), (kind, &name), backup, is_attached));
+    if let Some((backup, command)) = before.as_ref().zip(way_back.as_ref()) {
+        cli.say(&format!("Backup {backup} contains the current data of {name}. To restore it, run `{command}`"));
+    }
     if replace && !backs_up && !no_backup {
         cli.say(&format!("warning: the installation has no backup location, so {name} is replaced without a backup"));
     }
-    let imported = remote::attend(session, async |session| send(cli, kind, session, dump).await).await?;
+    let imported = remote::attend(session, async |session| send(cli, kind, session, dump).await).await;
+    let imported = imported.map_err(|failure| with_way_back(failure, kind, way_back.as_deref()))?;
     let after = if backs_up { ask_for_backup(cli, app, kind, &name).await } else { None };
     let size = bko_base::quantity::size(imported.bytes);
     let json = json!({
@@ -59,6 +66,19 @@ pub(super) async fn run(cli: &Cli, kind: AddonKind, args: ImportArgs) -> Outcome
         "backupBefore": before, "backupRequest": after,
     });
     cli.show(&json, &format!("Imported {size} into {name}. All imported objects belong to the app's database user."))
+}
+
+/// The command that restores a backup of a database, and gives the result to the app if that uses the database.
+fn restore_command(app: &str, (kind, name): (AddonKind, &str), backup: &str, is_attached: bool) -> String {
+    let (verb, switch) = (kind.verb(), if is_attached { " --switch" } else { "" });
+    format!("bko-install app {verb} restore {name} --backup {backup} --as {name}-restored{switch} --app {app}")
+}
+
+/// Adds the command that restores what a failed or interrupted import has dropped. PostgreSQL rolls that back itself.
+fn with_way_back(failure: Failure, kind: AddonKind, command: Option<&str>) -> Failure {
+    let Some(command) = command.filter(|_| kind == AddonKind::MariaDb) else { return failure };
+    let hint = failure.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
+    failure.hint(format!("{hint}to get back the data from before this import, run `{command}`"))
 }
 
 /// The dump is read, unpacked and checked on this machine, so the console holds no more of it than it passes on.
@@ -115,8 +135,6 @@ async fn back_up(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Outco
         ))
         .hint(hint));
     }
-    let way_back = format!("bko-install app {} restore {name} --backup {} --as NEW", kind.verb(), backup.name);
-    cli.say(&format!("Backup {} contains the current data of {name}. To restore it, run `{way_back}`", backup.name));
     Ok(backup.name)
 }
 
@@ -132,4 +150,26 @@ async fn ask_for_backup(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -
         ),
     });
     request
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_base::error::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_replacement_of_a_mariadb_names_the_command_that_restores_its_data() {
+        let command = |is_attached| restore_command("shop", (AddonKind::MariaDb, "db"), "20260301-020000", is_attached);
+        let restore = "bko-install app mariadb restore db --backup 20260301-020000 --as db-restored";
+        assert_eq!(command(true), format!("{restore} --switch --app shop"));
+        assert_eq!(command(false), format!("{restore} --app shop"));
+
+        let hint = |kind, command| with_way_back(usage("bad dump").hint("fix it"), kind, command).hint.unwrap();
+        let way_back = "to get back the data from before this import, run `restore`";
+        assert_eq!(hint(AddonKind::MariaDb, Some("restore")), format!("fix it; {way_back}"));
+        assert_eq!([hint(AddonKind::MariaDb, None), hint(AddonKind::Postgres, Some("restore"))], ["fix it"; 2]);
+        let interrupted = with_way_back(Failure::silent(Code::Interrupted), AddonKind::MariaDb, Some("restore"));
+        assert_eq!(interrupted.hint.unwrap(), way_back);
+    }
 }

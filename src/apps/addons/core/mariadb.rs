@@ -29,6 +29,12 @@ pub const DUMP_ARGUMENTS: [&str; 9] = [
     "--max-allowed-packet=1G",
     OWNER,
 ];
+/// The end of a query for the views that refer to a missing table, column or function, on which `mariadb-dump` fails.
+/// The server lists no columns for a view that it cannot open.
+#[doc(hidden)]
+pub const FROM_BROKEN_VIEWS: &str = "FROM information_schema.views \
+    WHERE table_schema = DATABASE() AND HEX(table_name) NOT IN \
+    (SELECT HEX(table_name) FROM information_schema.columns WHERE table_schema = DATABASE()) ORDER BY 1";
 /// The arguments that connect a client in the server's container. The password is in the container's environment.
 pub const LOCAL_ARGUMENTS: &str = "--no-defaults --socket=\"$SOCKET\" --skip-ssl --user=app";
 

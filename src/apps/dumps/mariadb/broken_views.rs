@@ -6,16 +6,14 @@
 use std::io::{self, Write};
 
 use anyhow::Context as _;
+use bko_apps_addons_core::mariadb::FROM_BROKEN_VIEWS;
 use bko_apps_addons_core::postgres::OWNER;
 use bko_base::printable;
 
 use super::client::Client;
 
-/// The server lists no columns for a view that it cannot open. A name in hexadecimal needs no escapes, and the client
-/// escapes the line breaks of a definition.
-const QUERY: &str = "SELECT HEX(table_name), CONCAT('AS ', view_definition) FROM information_schema.views \
-    WHERE table_schema = DATABASE() AND HEX(table_name) NOT IN \
-    (SELECT HEX(table_name) FROM information_schema.columns WHERE table_schema = DATABASE()) ORDER BY 1";
+/// A name in hexadecimal needs no escapes, and the client escapes the line breaks of a definition.
+const SELECT: &str = "SELECT HEX(table_name), CONCAT('AS ', view_definition)";
 /// How many characters of the views' names a warning has.
 const LONGEST_NAMES: usize = 120;
 
@@ -32,7 +30,12 @@ impl BrokenViews {
             let (name, definition) = line.split_once('\t').context("unexpected output from mariadb: expected views")?;
             Ok(View { name: String::from_utf8(hex::decode(name)?)?, definition: definition.to_owned() })
         };
-        client.ask(QUERY)?.lines().map(parse).collect::<anyhow::Result<_>>().map(Self)
+        client
+            .ask(&format!("{SELECT} {FROM_BROKEN_VIEWS}"))?
+            .lines()
+            .map(parse)
+            .collect::<anyhow::Result<_>>()
+            .map(Self)
     }
 
     /// The arguments with which `mariadb-dump` leaves them out.

@@ -1,6 +1,6 @@
 //! Where the client of an add-on runs: in the pod of its server, which signs it in. Shell.
 
-use bko_apps_addons_core::mariadb::{DUMP_ARGUMENTS, LOCAL_ARGUMENTS};
+use bko_apps_addons_core::mariadb::{DUMP_ARGUMENTS, FROM_BROKEN_VIEWS, LOCAL_ARGUMENTS};
 use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::redis;
 use bko_apps_core::api::{AddonStatus, PostgresSpec, PostgresStatus};
@@ -16,6 +16,7 @@ use crate::ops::one_off::in_shell;
 
 /// CloudNativePG lets only its superuser in without a password. What that made would not belong to the app.
 const AS_OWNER: &str = "export PGDATABASE=app PGOPTIONS='-c role=app'; ";
+const EXPORT_MARIADB: &str = include_str!("export_mariadb.sh");
 
 /// The container of a server that runs.
 pub struct Server {
@@ -104,8 +105,8 @@ impl Server {
     /// A MariaDB has only one format.
     pub(crate) fn dump(&self, format: &str) -> Vec<String> {
         if self.kind == AddonKind::MariaDb {
-            let script = format!("exec mariadb-dump {LOCAL_ARGUMENTS} \"$@\"");
-            return self.script(&script, DUMP_ARGUMENTS.map(String::from).into());
+            let arguments = [FROM_BROKEN_VIEWS].into_iter().chain(DUMP_ARGUMENTS);
+            return self.script(EXPORT_MARIADB, arguments.map(String::from).collect());
         }
         let user = self.prelude.is_empty().then(|| "--username=bko_dump".to_owned());
         self.script("exec pg_dump \"$@\"", user.into_iter().chain([format!("--format={format}")]).collect())

@@ -1,9 +1,11 @@
-//! The import, the backup and the restore of a MariaDB.
+//! The import, the export, the backup and the restore of a MariaDB.
 
+use std::io::Cursor;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps::ops::addons::import::Dump;
+use bko_apps_addons_core::mariadb::{DUMP_ARGUMENTS, FROM_BROKEN_VIEWS};
 use bko_testkit::Cluster;
 use futures::TryStreamExt as _;
 
@@ -14,13 +16,22 @@ const CONTENTS: &str = "SELECT title, meta, HEX(picture), hidden FROM posts; SEL
     SELECT COUNT(*) FROM `a``b` FOR SYSTEM_TIME ALL; SELECT @@collation_database";
 
 /// Does what `app mariadb import` does, without the connection to a pod.
-async fn import(server: &MariaDb, sql: &'static str) -> Result<String> {
-    let dump = Dump::open_mysql(sql.as_bytes()).map_err(|failure| anyhow!("{failure:?}"))?;
+async fn import(server: &MariaDb, sql: &str) -> Result<String> {
+    let dump = Dump::open_mysql(Cursor::new(sql.to_owned())).map_err(|failure| anyhow!("{failure:?}"))?;
     let chunks: Vec<_> = dump.chunks().try_collect().await.map_err(|failure| anyhow!("{failure:?}"))?;
     let folder = &server.folder;
     std::fs::write(format!("{folder}/input"), [chunks.concat(), b"SELECT 'whole';\n".to_vec()].concat())?;
     std::fs::write(format!("{folder}/import"), include_str!("../../../../src/apps/ops/addons/import/mariadb.sh"))?;
     server.shell(&format!("sh {folder}/import false whole failed <{folder}/input 2>&1 || true")).await
+}
+
+/// Does the same for `app mariadb export`. Returns the dump and the warnings.
+async fn export(server: &MariaDb) -> Result<(String, String)> {
+    let (folder, arguments) = (&server.folder, DUMP_ARGUMENTS.join(" "));
+    std::fs::write(format!("{folder}/export"), include_str!("../../../../src/apps/ops/addons/export_mariadb.sh"))?;
+    let script = format!("sh {folder}/export '{FROM_BROKEN_VIEWS}' {arguments} 2>&1 >{folder}/export.sql");
+    let warnings = server.shell(&script).await?;
+    Ok((server.shell(&format!("cat {folder}/export.sql")).await?, warnings))
 }
 
 pub(super) async fn a_dump_of_mysql_is_imported_backed_up_and_restored(cluster: Arc<Cluster>) -> Result<()> {
@@ -53,7 +64,7 @@ pub(super) async fn a_dump_of_mysql_is_imported_backed_up_and_restored(cluster: 
     server.stop()
 }
 
-pub(super) async fn a_broken_view_does_not_stop_the_backup(cluster: Arc<Cluster>) -> Result<()> {
+pub(super) async fn a_broken_view_stops_neither_a_backup_nor_an_export(cluster: Arc<Cluster>) -> Result<()> {
     let servers = servers(&cluster).await?;
     let server = MariaDb::start("mariadb-views").await?;
     server
@@ -67,10 +78,21 @@ pub(super) async fn a_broken_view_does_not_stop_the_backup(cluster: Arc<Cluster>
     let report = server.job(servers, "views.mariadb").await?.back_up(NAME).await?;
     let warning = report.warning.as_deref().unwrap_or_default();
     ensure!(report.unproved.is_none() && warning.ends_with(": no table, no_column, on_top"), "{report:?}");
+    let (dump, warnings) = export(&server).await?;
+    for view in ["no table", "no_column", "on_top"] {
+        ensure!(dump.contains(&format!("-- Broken view: \"{view}\" AS ")), "{dump}");
+        ensure!(warnings.contains(&format!("warning: the view {view} refers")), "{warnings}");
+    }
 
     server.sql("CREATE OR REPLACE DATABASE app").await?;
     server.job(servers, "views.mariadb").await?.restore().await?;
     let restored = server.sql("SHOW TABLES; SELECT n FROM good").await?;
     ensure!(restored == "good\nkept\n7", "{restored}");
+    let (intact, warnings) = export(&server).await?;
+    ensure!(!intact.contains("Broken view") && !warnings.contains("the view"), "{warnings}");
+
+    server.sql("CREATE OR REPLACE DATABASE app").await?;
+    let said = import(&server, &dump).await?;
+    ensure!(said == "whole\n" && server.sql("SHOW TABLES; SELECT n FROM good").await? == restored, "{said}");
     server.stop()
 }

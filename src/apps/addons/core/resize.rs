@@ -100,7 +100,9 @@ pub(crate) fn choose(
         (Some(why), Some(last)) => {
             pass.again(WHILE_UNWATCHED);
             let wanted = Wanted { requests: amounts(&last, "requests"), limits: amounts(&last, "limits"), ..wanted };
-            (Some(format!("{why}; the server keeps its previous size")), Ok(wanted))
+            // A failed trial is not repeated by itself, since each one stops the server.
+            let retry = if has_failed { "; to try again, set the previous size and then the new one" } else { "" };
+            (Some(format!("{why}; the server keeps its previous size{retry}")), Ok(wanted))
         }
     };
     set_condition(pass, status, (SIZE_REFUSED, DOES_NOT_FIT), message);

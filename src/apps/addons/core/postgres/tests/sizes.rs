@@ -40,6 +40,11 @@ fn an_unschedulable_server_returns_to_its_last_size_and_stays_there() {
     assert_ne!(world.server(), before);
     world.wait(1);
     world.remove(&pod);
-    world.says("SizeRefused", "DoesNotFit", "keeps its previous size");
+    world.says("SizeRefused", "DoesNotFit", "keeps its previous size; to try again, set the previous size and then");
     assert_eq!(world.server(), before);
+    world.database["spec"]["size"] = json!("default");
+    assert_eq!(world.server(), before);
+    world.database["spec"]["size"] = json!("dedicated-m");
+    assert_ne!(world.server(), before);
+    assert!(world.condition("SizeRefused").is_null());
 }

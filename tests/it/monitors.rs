@@ -30,6 +30,7 @@ fn everything(more: &[&str]) -> Rendered {
         "delivery.enabled=true",
         "delivery.lineage.url=https://lineage.example.org",
         "apps.drains.enabled=true",
+        "apps.logs.enabled=true",
         "backup.url=s3://backups/one",
         "backup.secret=s3",
         "backup.recipients=[age16k4nyayu6mtu5rffjpg52g3ncyx29hxrhg37a2d64u9f4hrmhcsqk9a7gm]",

@@ -1,4 +1,4 @@
-//! What the forwarder counts for each drain. IO: none.
+//! What the forwarder counts for each drain, and for the log store. IO: none.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -13,6 +13,8 @@ pub(crate) struct Metrics {
     lines: Family<Labels, Counter>,
     errors: Family<Labels, Counter>,
     gaps: Family<Labels, Counter>,
+    /// How many feeds are repeating a request that the log store has failed.
+    pub(crate) waiting_feeds: Gauge,
 }
 
 /// The series of one drain. They go with the value.
@@ -31,6 +33,8 @@ impl Metrics {
         registry.register("bko_apps_drain_lines", "Lines that a receiver has taken", metrics.lines.clone());
         registry.register("bko_apps_drain_errors", "Deliveries that have failed", metrics.errors.clone());
         registry.register("bko_apps_drain_gaps", "Gaps that were announced to a receiver", metrics.gaps.clone());
+        let help = "Apps whose lines wait because the log store does not take them";
+        registry.register("bko_apps_log_store_waiting_apps", help, metrics.waiting_feeds.clone());
         metrics
     }
 

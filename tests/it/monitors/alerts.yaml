@@ -361,6 +361,21 @@ tests:
               summary: 'The drain loki is failing. Run: bko-install app drains list --app shop'
               runbook_url: trouble.md#drainfailing
       - {alertname: DrainFailing, eval_time: 30m}
+  - name: LogStoreFailing outlasts a change of pods
+    interval: 1m
+    input_series:
+      - {series: 'bko_apps_log_store_waiting_apps{pod="a"}', values: 0x4 2x7 stale}
+      - {series: 'bko_apps_log_store_waiting_apps{pod="b"}', values: _x14 1x11 0x10}
+    alert_rule_test:
+      - {alertname: LogStoreFailing, eval_time: 19m}
+      - alertname: LogStoreFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: 'The log store takes no lines. Run: kubectl -n bko-apps logs -l app.kubernetes.io/name=bko-drains --tail=100'
+              runbook_url: trouble.md#logstorefailing
+      - {alertname: LogStoreFailing, eval_time: 30m}
   - name: DatabaseBackupFailed names the project where labels are not honoured
     interval: 1m
     input_series:

@@ -10,6 +10,7 @@ use bko_apps_core::api::DrainStatus;
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
 use jiff::{SignedDuration, Timestamp};
+use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::{sleep, timeout};
 
 use super::record::{Checkpoint, Record, Recorder, VERSION};
@@ -39,7 +40,8 @@ pub(super) struct FedApp {
 /// Feeds the store until the forwarder shuts down, and then writes a last checkpoint.
 pub(super) async fn run(forwarder: Forwarder, store: Arc<Store>, sources: Arc<Sources>, app: FedApp) {
     let stop = &forwarder.server.shutdown.leaving;
-    let Some(last) = stop.run_until_cancelled(last_checkpoint(&store, &app)).await else { return };
+    let waiting = &forwarder.metrics.waiting_feeds;
+    let Some(last) = stop.run_until_cancelled(last_checkpoint(&store, &app, waiting)).await else { return };
     let checkpoint = resume(last, &app, forwarder.server.clock.now());
     let status = DrainStatus { positions: checkpoint.positions, ..DrainStatus::default() };
     // These series are not exported, since the alerts on drains would name a drain that does not exist.
@@ -48,7 +50,7 @@ pub(super) async fn run(forwarder: Forwarder, store: Arc<Store>, sources: Arc<So
     let reserved = LONGEST_OBJECT - MAX_RECORD_BYTES;
     let drain = forwarder.new_drain(&app.name, Format::Json, reserved, checkpoint.since, ledger, Some(sources));
     let recorder = Recorder::new(&app.uid, &app.name, checkpoint.budget);
-    let mut writer = Writer { store: &store, drain: &drain, recorder, last_checkpoint: Timestamp::UNIX_EPOCH };
+    let mut writer = Writer { store: &store, drain: &drain, waiting, recorder, last_checkpoint: Timestamp::UNIX_EPOCH };
     let work = async { tokio::join!(forwarder.read_sources(&drain, positions, &[]), writer.run()) };
     stop.run_until_cancelled(work).await;
     if let Err(error) = store.insert(writer.checkpoint()).await {
@@ -56,12 +58,12 @@ pub(super) async fn run(forwarder: Forwarder, store: Arc<Store>, sources: Arc<So
     }
 }
 
-async fn last_checkpoint(store: &Store, app: &FedApp) -> Option<Record> {
-    let (query, mut failures) = (query::checkpoints(&app.uid), 0);
+async fn last_checkpoint(store: &Store, app: &FedApp, waiting: &Gauge) -> Option<Record> {
+    let (query, mut retries) = (query::checkpoints(&app.uid), Retries::new(waiting));
     loop {
         match store.select(&query, 1, 4 << 20).await {
             Ok((records, _)) => return records.into_iter().next(),
-            Err(error) => pause(&app.name, &error, &mut failures).await,
+            Err(error) => retries.pause(&app.name, &error).await,
         }
     }
 }
@@ -78,18 +80,41 @@ fn resume(last: Option<Record>, app: &FedApp, now: Timestamp) -> Checkpoint {
     checkpoint.unwrap_or_else(|| start_at(last.time))
 }
 
-/// Logs the first failure of a series, and waits before the next attempt.
-async fn pause(project: &str, error: &anyhow::Error, failures: &mut u32) {
-    if *failures == 0 {
-        tracing::warn!(project, error = format!("{error:#}"), "cannot reach the log store, trying again");
+/// The attempts at one request. Its feed counts as waiting from the first failure until this is dropped.
+struct Retries<'a> {
+    waiting: &'a Gauge,
+    failures: u32,
+}
+
+impl<'a> Retries<'a> {
+    fn new(waiting: &'a Gauge) -> Self {
+        Self { waiting, failures: 0 }
     }
-    sleep(BACKOFF.pause(*failures)).await;
-    *failures = failures.saturating_add(1);
+
+    /// Logs the first failure, and waits before the next attempt.
+    async fn pause(&mut self, project: &str, error: &anyhow::Error) {
+        if self.failures == 0 {
+            self.waiting.inc();
+            tracing::warn!(project, error = format!("{error:#}"), "cannot reach the log store, trying again");
+        }
+        let pause = BACKOFF.pause(self.failures);
+        self.failures = self.failures.saturating_add(1);
+        sleep(pause).await;
+    }
+}
+
+impl Drop for Retries<'_> {
+    fn drop(&mut self) {
+        if self.failures > 0 {
+            self.waiting.dec();
+        }
+    }
 }
 
 struct Writer<'a> {
     store: &'a Store,
     drain: &'a Drain,
+    waiting: &'a Gauge,
     recorder: Recorder,
     last_checkpoint: Timestamp,
 }
@@ -127,18 +152,35 @@ impl Writer<'_> {
 
     /// Returns once the store has accepted the records.
     async fn insert(&self, records: Vec<u8>) {
-        let mut failures = 0;
+        let mut retries = Retries::new(self.waiting);
         while !records.is_empty()
             && let Err(error) = self.store.insert(records.clone()).await
         {
-            pause(&self.drain.project, &error, &mut failures).await;
+            retries.pause(&self.drain.project, &error).await;
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_feed_counts_as_waiting_from_its_first_failure_until_its_request_ends() {
+        let (waiting, error): (Gauge, _) = (Gauge::default(), anyhow::anyhow!("the store answers 429"));
+        let (mut refused, accepted) = (Retries::new(&waiting), Retries::new(&waiting));
+        assert_eq!(waiting.get(), 0);
+        for _ in 0..2 {
+            // The pause is cancelled, as when the feed's app is destroyed.
+            let _ = refused.pause("shop", &error).now_or_never();
+        }
+        drop(accepted);
+        assert_eq!(waiting.get(), 1);
+        drop(refused);
+        assert_eq!(waiting.get(), 0);
+    }
 
     #[test]
     fn a_feed_starts_within_a_day_and_never_before_its_app() {

@@ -159,6 +159,8 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     values.add_pull_secret();
     values.imply(bundle);
     values.bring(bundle, &mut faults);
+    let disabled = chain.disabled_families(bundle, &values);
+    values.warnings.extend(disabled);
     let omitted = omitted::find(bundle, &runlevels);
     compose(&mut runlevels, bundle, &values, &omitted);
     for component in omitted.iter().filter_map(|name| bundle.components.get(name)) {

@@ -176,6 +176,23 @@ fn the_profile_that_switches_a_needed_family_off_is_named() {
 }
 
 #[test]
+fn a_list_in_which_a_profile_switches_the_farm_off_gets_a_warning() {
+    let is_warned = |values: Result<Values, String>| {
+        let said: String = values.unwrap().warnings().iter().map(ToString::to_string).collect();
+        said.contains("--profile: profile \"delivery\" switches the family farm off")
+    };
+    for profiles in ["eks,delivery", "delivery,ha", "default,delivery"] {
+        assert!(is_warned(resolved(&request(profiles, &[]))), "{profiles}");
+        for decided in ["farm.enabled=true", "farm.enabled=false"] {
+            assert!(!is_warned(resolved(&request(profiles, &[decided]))), "{profiles} {decided}");
+        }
+    }
+    assert!(!is_warned(resolved(&request("delivery", &[]))));
+    assert!(is_warned(of_parts(&[file("mine.yaml", "description: Mine\nextends: [eks, delivery]\n")])));
+    assert!(!is_warned(of_parts(&[file("mine.yaml", "description: Mine\nextends: delivery\n")])));
+}
+
+#[test]
 fn a_value_with_the_same_last_part_is_suggested() {
     let said = resolved(&request("apps", &["apps.domain=a.example.com"])).unwrap_err();
     assert!(said.contains("did you mean \"apps.routing.domain\"?"), "{said}");

@@ -1,12 +1,13 @@
 //! The files of some profiles, those that they extend, and the runlevels that come of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
 use super::ProfileSource;
 use super::own::COMPONENTS;
 use super::pack::{Pack, Part};
+use super::values::{Source, Values};
 use crate::bundle::Bundle;
 use crate::document::{Document, kind_of, parse_mapping};
 use crate::fault::Fault;
@@ -21,6 +22,8 @@ pub(super) struct Chain {
     pub(super) links: Vec<Link>,
     /// The files that the profiles name, if they name any.
     pub(super) pack: Option<Pack>,
+    /// The bundle's profiles that the user names, in a list or in a file.
+    chosen: BTreeSet<String>,
 }
 
 /// One file of a chain.
@@ -68,6 +71,7 @@ struct Reader<'a> {
     links: Vec<Link>,
     /// The profiles whose bases are being read.
     open: Vec<String>,
+    chosen: BTreeSet<String>,
 }
 
 impl Reader<'_> {
@@ -78,6 +82,9 @@ impl Reader<'_> {
     }
 
     fn bundled(&mut self, name: &str, asked: &Fault) -> String {
+        if self.open.is_empty() {
+            self.chosen.insert(name.to_owned());
+        }
         if let Some(link) = self.links.iter().find(|link| link.name.as_deref() == Some(name)) {
             return link.description.clone();
         }
@@ -147,7 +154,7 @@ fn two_clouds(links: &[Link]) -> Option<Fault> {
 
 impl Chain {
     pub(super) fn read(bundle: &Bundle, source: &ProfileSource, faults: &mut Vec<Fault>) -> Self {
-        let mut reader = Reader { bundle, faults, links: Vec::new(), open: Vec::new() };
+        let mut reader = Reader { bundle, faults, links: Vec::new(), open: Vec::new(), chosen: BTreeSet::new() };
         let mut pack = None;
         let description = match source {
             ProfileSource::Named(names) => reader.named(names, &Fault::of("--profile", "")),
@@ -157,11 +164,31 @@ impl Chain {
             }
             ProfileSource::File { path, text } => reader.file(None, path, text),
         };
-        let mut links = reader.links;
+        let (mut links, chosen) = (reader.links, reader.chosen);
         // No list of the user's is replaced by a profile that a later part names or extends.
         links.sort_by_key(|link| link.name.is_none());
         faults.extend(two_clouds(&links));
-        Self { name: source.name().to_owned(), description, links, pack }
+        Self { name: source.name().to_owned(), description, links, pack, chosen }
+    }
+
+    /// Warns if one of several built-in profiles switches a family off, since a list reads as their sum.
+    pub(super) fn disabled_families(&self, bundle: &Bundle, values: &Values) -> Vec<Fault> {
+        if self.chosen.len() < 2 {
+            return Vec::new();
+        }
+        let warning = |family: &str| {
+            let switch = format!("{family}.enabled");
+            let entry = values.entries.get(&switch).filter(|entry| entry.value == Value::Bool(false))?;
+            let Source::File { path, .. } = &entry.source else { return None };
+            let profile = self.chosen.iter().find(|name| place_of(name) == *path)?;
+            let message = format!(
+                "profile \"{profile}\" switches the family {family} off, whatever it is combined with: set \
+                 {switch}=true to keep the family, or {switch}=false to silence this warning"
+            );
+            Some(Fault::of("--profile", message))
+        };
+        // Every family has an entry there.
+        bundle.brings.iter().filter_map(|&(family, _)| warning(family)).collect()
     }
 
     /// A level that a profile gives replaces its base's.

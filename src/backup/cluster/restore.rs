@@ -97,6 +97,11 @@ async fn into_folder(
         parts.push((state, opened.part(family, &[], true)?));
     }
     let mut plan = plan;
+    plan.warnings.push(format!(
+        "a restored folder has the CA and the token of {}; if you have replaced the token since then, remove the file \
+         `token` from the folder before you start `up`",
+        opened.id
+    ));
     for (state, part) in &parts {
         for step in (state.restore)(folder, part, args.conflict()).await? {
             plan.add(step.line, async { Ok(step.run.await?) });

@@ -187,7 +187,8 @@ pub(crate) async fn old_credentials_build_after_a_restore_into_an_empty_folder(m
     let restore = "restore --file stopped.age --identity key --yes";
     fs::write(new.state.join("token"), "newer")?;
     ensure!(refusal(&new, folder, restore).await?.contains("already contains the state of a farm"));
-    cluster(&new, folder, &format!("{restore} --conflict replace")).await?;
+    let said = cluster(&new, folder, &format!("{restore} --conflict replace")).await?;
+    ensure!(said.contains("if you have replaced the token since then, remove the file `token`"), "{said}");
     ensure!(fs::read_to_string(new.state.join("token"))? == token);
     ensure!(sh(&new.state, "cat replaced-*/token").await? == "newer");
     Ok(())

@@ -1,10 +1,13 @@
 //! How a restore becomes the only writer of a backup location, or a drill only a reader. IO: that location, and the
 //! API server.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use bko_backup::Place;
 use bko_backup::owner::{self, Writer};
 use bko_base::error::{Failure, failed, refused};
+use bko_core::manifest::is_own;
 use bko_engine::cli::{Global, report};
 use jiff::Timestamp;
 
@@ -52,6 +55,7 @@ impl Takeover<'_> {
                  package, log drain or notification; web processes do run, with their real credentials"
                     .into(),
             );
+            plan.warnings.extend(self.own_components_warning());
         }
         let Some(access) = self.location.readable().filter(|_| self.is_due()) else { return Ok(()) };
         let (root, url) = (&access.root, self.goal.installation.text("backup.url"));
@@ -65,6 +69,19 @@ impl Takeover<'_> {
             );
         }
         Ok(())
+    }
+
+    /// A drill cannot tell which own components the apps need, and which act on production.
+    fn own_components_warning(&self) -> Option<String> {
+        let own = self.goal.installation.rendered.objects.iter().filter(|object| is_own(object));
+        let names: BTreeSet<&str> = own.map(|object| object.component.as_str()).collect();
+        (self.goal.journal.is_fresh && !names.is_empty()).then(|| {
+            format!(
+                "the drill installs these own components with their real credentials: {}; if one acts outside the \
+                 cluster, pass a --profile without it",
+                Vec::from_iter(names).join(", ")
+            )
+        })
     }
 
     /// Runs before the first write to the cluster: refuses a location that is in use, and stores a key that works.

@@ -25,6 +25,9 @@ pub(crate) async fn an_own_component_is_restored_without_its_folder(cluster: Arc
     site.bko("backup --nightly --kubeconfig job --profile-copy mounted.yaml").await?.expect(0);
 
     site.lose().await?;
+    let drill = format!("{} --drill --dry-run", Site::restore());
+    let plan = site.bko(&drill).await?.expect(0).out;
+    assert!(plan.contains("installs these own components with their real credentials: shop;"), "{plan}");
     site.bko(&format!("{} --take-over", Site::restore())).await?.expect(0);
     let data = json!({"password": STANDARD.encode("rotated"), "added": STANDARD.encode("later")});
     assert_eq!(site.get(guest, "secret/shop").await?["data"], data);

@@ -82,7 +82,8 @@ pub(crate) struct SourceArgs {
     /// An archive on this machine
     #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "archive"])]
     file: Option<PathBuf>,
-    /// An archive in the location, as listed by `cluster backups` [default: the newest that was read back]
+    /// An archive or a save of changes in the location, as listed by `cluster backups` [default: the newest archive
+    /// that was read back, or a later save when restoring a lost cluster or app]
     #[arg(long, value_name = "NAME")]
     pub(crate) archive: Option<String>,
     #[command(flatten)]

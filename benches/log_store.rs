@@ -36,7 +36,8 @@ const LINES_PER_REQUEST: u64 = 50_000;
 /// One line in so many has the rare text.
 const RARE_EVERY: u64 = 50_000;
 const SHOWN: u64 = 500;
-const MEMORY_AIM: f64 = 80.0;
+/// The default of `apps.logs.memory`, in MiB.
+const MEMORY_LIMIT: f64 = 512.0;
 /// Longer than the forwarder needs to start its feeds, and than the ten seconds for which the store may keep new lines
 /// in memory only.
 const SETTLE: Duration = Duration::from_secs(13);
@@ -152,7 +153,7 @@ async fn measure(cluster: &Cluster) -> Result<()> {
         let peer = "the store's own query";
         table.compare(5, side, |table, [ours, theirs]| table.row(work, "ms", ours, peer, theirs)).await?;
     }
-    table.row("memory that the idle store adds", "MiB", &[idle], "the aim", &[MEMORY_AIM])?;
+    table.row("memory that the idle store adds", "MiB", &[idle], "its default memory limit", &[MEMORY_LIMIT])?;
     table.row("the same right after these searches", "MiB", &[added()?], "when idle", &[idle])?;
     table.print();
     Ok(())

@@ -38,6 +38,22 @@ fn clones_and_the_archive_of_a_commit_give_one_digest() {
     pkg(folder.path(), "build first --git-stamp --layout out").fails(2, &["what Git tracks", "new"]);
 }
 
+#[test]
+fn packed_files_that_git_ignores_are_named() {
+    let source = Source::new("a", "1.0.0");
+    source.write(".gitignore", "*.local\n").write(".dkignore", "skipped.local\n");
+    for path in ["conf/login.local", "skipped.local", "tracked.local", "untracked"] {
+        source.write(path, "x");
+    }
+    let build = || pkg(source.path(), "build --layout out").ok();
+    let before = build().stdout;
+    shell(source.path(), "git init -q; git add -f tracked.local");
+    let warned = build().fails(0, &["Git ignores: \"conf/login.local\"; to leave them out", ".dkignore"]);
+    assert_eq!(warned.stdout, before);
+    source.write(".gitignore", "*\n");
+    assert!(!build().stderr.contains("Git ignores"));
+}
+
 fn recorded(name: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let unpack = format!("mkdir $part; tar -xf \"$REPOSITORY/tests/vectors/packages/{name}-$part.tar.gz\" -C $part");

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_base::dns;
 use bko_delivery_core::api::{Cell, Mode, PackageDeployment, label};
 use bko_delivery_core::package::Package;
 use bko_delivery_core::reconcile::observed::{Live, Observed, labelled, uid};
@@ -17,7 +18,7 @@ use bko_runtime::queue::Key;
 use bko_runtime::requests::Error;
 use bko_runtime::watches::{Cache, Metadata};
 use bko_workload::job;
-use k8s_openapi::api::core::v1::{Namespace, Pod};
+use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::core::ObjectMeta;
 use tokio::time::Instant;
 
@@ -134,10 +135,33 @@ impl Controller {
         }
         let owner = uid(&observed.object.metadata);
         observed.stores = found.variables.map(|variables| variables.secret(&key.name, owner, &context.key));
-        observed.cell_pull_secrets =
-            context.config.cell_at(namespace).map(|cell| cell.pull_secrets.clone()).unwrap_or_default();
+        if let Some(cell) = context.config.cell_at(namespace).filter(|cell| !cell.pull_secrets.is_empty()) {
+            let inherits = Box::pin(self.inherits_pull_secrets(namespace, package, observed)).await;
+            if !inherits.inspect_err(|error| self.doubt(namespace, error))? {
+                observed.cell_pull_secrets.clone_from(&cell.pull_secrets);
+            }
+        }
         observed.restricted = self.is_restricted(namespace).await.inspect_err(|error| self.doubt(namespace, error))?;
         Ok(())
+    }
+
+    /// Whether the pods rely on the pull secrets of their account. Kubernetes gives them those only if they name none.
+    async fn inherits_pull_secrets(
+        &self,
+        namespace: &str,
+        package: &Package,
+        observed: &Observed,
+    ) -> Result<bool, Error> {
+        let process = settings::Settings::merge(&observed.object, package).ok().map(|merged| merged.process);
+        let name = process.filter(|process| process.pull_secrets.is_empty()).and_then(|process| process.account);
+        let Some(name) = name.filter(|name| dns::is_name(name)) else { return Ok(false) };
+        let account = self.requests.of::<ServiceAccount>(Some(namespace)).get::<ServiceAccount>(&name).await?;
+        if let Some(account) = account {
+            return Ok(account.image_pull_secrets.is_some_and(|secrets| !secrets.is_empty()));
+        }
+        // The account may still come, with secrets. No pod can start until then, so a Deployment stays as it is.
+        let mut pods = observed.live.deployments.iter().filter_map(|live| live.spec.as_ref()?.template.spec.as_ref());
+        Ok(pods.all(|pod| pod.image_pull_secrets.as_ref().is_none_or(Vec::is_empty)))
     }
 
     async fn is_restricted(&self, namespace: &str) -> Result<bool, Error> {

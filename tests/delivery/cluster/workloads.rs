@@ -29,6 +29,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(services::recreate_ends_the_old_pod_first).variant(),
         named!(services::a_failed_rollout_returns_and_scaling_is_left_alone),
         named!(services::the_old_mode_goes_when_the_new_is_ready).variant(),
+        named!(services::an_account_without_pull_secrets_gets_those_of_the_cell).serial(),
         named!(refusals::bad_input_is_one_condition_and_one_warning),
         named!(refusals::no_schema_changes_for_a_workload_that_is_refused).variant(),
         named!(refusals::a_package_of_the_reference_stalls_until_it_is_pushed_again),

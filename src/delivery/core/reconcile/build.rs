@@ -140,12 +140,9 @@ impl Desired<'_> {
         let stores = self.stores().map(|stores| stores.env.clone()).unwrap_or_default();
         process.env.retain(|own| stores.iter().all(|store| store.name != own.name));
         process.env = [stores, process.env].concat();
-        // A pod inherits the secrets of its account only if it names none.
-        if process.account.is_none() || !process.pull_secrets.is_empty() {
-            let mut defaults = self.observed.cell_pull_secrets.clone();
-            defaults.retain(|secret| !process.pull_secrets.contains(secret));
-            process.pull_secrets.extend(defaults);
-        }
+        let mut defaults = self.observed.cell_pull_secrets.clone();
+        defaults.retain(|secret| !process.pull_secrets.contains(secret));
+        process.pull_secrets.extend(defaults);
         Ok(shape::placed(pod::spec(image, process), &self.observed.object.spec))
     }
 

@@ -30,7 +30,7 @@ pub struct Observed {
     pub connectors: BTreeMap<String, String>,
     /// Whether the namespace enforces Pod Security `restricted`.
     pub restricted: bool,
-    /// The cell's default pull secrets.
+    /// The cell's default pull secrets. Empty if the pods have to inherit those of their account.
     pub cell_pull_secrets: Vec<String>,
     /// What exists.
     pub live: Live,

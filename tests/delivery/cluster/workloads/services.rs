@@ -7,7 +7,7 @@ use bko_testkit::Cluster;
 use serde_json::{Value, json};
 
 use super::tenant::{KIND, Tenant, distant, text};
-use crate::fixture::condition;
+use crate::fixture::{Delivery, condition};
 
 pub(super) async fn a_failed_rollout_returns_and_scaling_is_left_alone(cluster: Arc<Cluster>) -> Result<()> {
     let tenant = Tenant::shared(&cluster, "w-rollout").await?;
@@ -105,4 +105,20 @@ pub(super) async fn the_old_mode_goes_when_the_new_is_ready(cluster: Arc<Cluster
             && pod["containers"][0]["volumeMounts"][0]["mountPath"] == "/model"
     };
     tenant.until("Deployment", tenant.name, "cube", "given the model", is_mounted).await.map(drop)
+}
+
+pub(super) async fn an_account_without_pull_secrets_gets_those_of_the_cell(cluster: Arc<Cluster>) -> Result<()> {
+    let config = json!({"cells": [{"name": "w-accounts", "namespace": "w-accounts", "pullSecrets": ["cell"]}]});
+    let tenant = Tenant::of(Delivery::alone(&cluster, config).await?, "w-accounts").await?;
+    tenant.push("1.0.0", json!({"mode": "streaming"}), &[]).await?;
+    let cell = json!([{"name": "cell"}]);
+    for (name, secrets, wanted) in [("bare", json!([]), cell), ("own", json!([{"name": "own"}]), json!(null))] {
+        let mut account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}});
+        account["imagePullSecrets"] = secrets;
+        tenant.put(tenant.name, &account).await?;
+        tenant.deploy(name, "1.0.0", json!({"serviceAccountName": name})).await?;
+        let made = tenant.has(1, "Deployment", name).await?;
+        assert_eq!(made[0]["spec"]["template"]["spec"]["imagePullSecrets"], wanted, "{name}");
+    }
+    Ok(())
 }

@@ -81,9 +81,22 @@ pub fn run_as(
     words: impl IntoIterator<Item = OsString>,
 ) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
-    let matches = parse(platform, version, &words).unwrap_or_else(|error| error.exit());
+    let matches = parse(platform, version, &words).unwrap_or_else(|error| exit_with(platform, &words, &error));
     let roles = roles(platform, first_role(&words));
-    dispatch(platform, roles, &matches).unwrap_or_else(|error| error.format(&mut command(platform)).exit())
+    dispatch(platform, roles, &matches)
+        .unwrap_or_else(|error| exit_with(platform, &words, &error.format(&mut command(platform))))
+}
+
+/// Ends the process. The owner of the verb hears of wrong usage first.
+fn exit_with(platform: &Platform, words: &[OsString], error: &clap::Error) -> ! {
+    let found = words.iter().enumerate().skip(1).find_map(|(index, word)| {
+        let word = word.to_str()?;
+        Some((verbs(platform).find(|verbs| (verbs.has)(word))?, word, &words[index + 1..]))
+    });
+    if let Some((owner, verb, rest)) = found.filter(|_| error.use_stderr()) {
+        (owner.refused)(verb, rest, error);
+    }
+    error.exit()
 }
 
 /// To clap, help and the version are errors too.

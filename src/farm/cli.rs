@@ -41,7 +41,7 @@ pub use without_linux::{companion, step, up};
 
 /// The build farm, as a part of an executable.
 pub const FARM: Extension = Extension {
-    verbs: Some(Verbs::of::<Command>()),
+    verbs: Some(Verbs::of::<Command>().on_refusal(build::outcome::report_refusal)),
     #[cfg(target_os = "linux")]
     roles: Some(server::ROLES),
     health: |cluster, rendered| Box::pin(probe::health(cluster, rendered)),

@@ -218,7 +218,9 @@ impl<'a> Farm<'a> {
         let succeeded = child.wait().await.map_err(failed)?.success();
         let result = std::fs::read(self.path(RESULT_FILE)).unwrap_or_default();
         let Outcome { reason, error } = bko_base::json::from_slice(&result).unwrap_or_default();
-        if let Some(ClientError { message, causes, hint }) = error {
+        // Of a flag that cannot be parsed, the client prints more than it writes to the file.
+        let is_printed = reason == "InvalidInput" && !progress.error.is_empty();
+        if let Some(ClientError { message, causes, hint }) = error.filter(|_| !is_printed) {
             progress.error = causes.iter().fold(message, |text, cause| format!("{text}; caused by: {cause}"));
             if let Some(hint) = hint.filter(|_| !progress.vertexes.is_empty() && !self.quiet) {
                 self.log.say(&format!("hint: {hint}"));

@@ -1,5 +1,6 @@
 //! The shell's half of the contract with families: verbs, roles, and looks at a live cluster.
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
@@ -122,12 +123,20 @@ pub struct Verbs {
     pub(crate) add: fn(Command) -> Command,
     pub(crate) has: fn(&str) -> bool,
     pub(crate) run: Runner,
+    pub(crate) refused: fn(&str, &[OsString], &clap::Error),
 }
 
 impl Verbs {
     /// One verb for each variant of `T`.
     pub const fn of<T: Subcommand + Run>() -> Self {
-        Self { add: T::augment_subcommands, has: T::has_subcommand, run: run::<T> }
+        Self { add: T::augment_subcommands, has: T::has_subcommand, run: run::<T>, refused: |_, _, _| {} }
+    }
+
+    /// Calls `refused` with a verb of the top level and the words after it, if its command line cannot be parsed.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn on_refusal(self, refused: fn(&str, &[OsString], &clap::Error)) -> Self {
+        Self { refused, ..self }
     }
 }
 

@@ -89,6 +89,33 @@ async fn what_cannot_work_wakes_nobody_and_a_dry_run_says_the_same() {
     farm.nobody_was_called();
 }
 
+#[test]
+fn a_command_line_that_cannot_be_parsed_replaces_an_old_result() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("result");
+    for (line, code, is_replaced) in [
+        ("build --retries hunter2 --result-file result", 2, true),
+        ("--quiet bake --unknown --result-file=result", 2, true),
+        ("build --unknown -- --result-file result", 2, false),
+        ("build --unknown --result-file --push result", 2, false),
+        ("key build --result-file result", 2, false),
+        ("build --result-file result --help", 0, false),
+    ] {
+        std::fs::write(&path, "old").unwrap();
+        let mut command = std::process::Command::new(crate::executable());
+        let output = command.env_clear().current_dir(folder.path()).args(line.split(' ')).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}");
+        assert_eq!(folder.path().read_dir().unwrap().count(), 1, "{line}");
+        let text = std::fs::read_to_string(&path).unwrap();
+        if is_replaced {
+            has(&text, &[r#""ok":false"#, r#""reason":"InvalidInput""#, r#""exitCode":2"#]);
+            assert!(!text.contains("hunter2"), "{text}");
+        } else {
+            assert_eq!(text, "old", "{line}");
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_builder_that_fails_is_told_with_its_words() {

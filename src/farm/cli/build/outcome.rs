@@ -1,10 +1,12 @@
 //! How `build` and `bake` end: the exit code, and the file of `--result-file`.
 
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
+use bko_base::error::usage;
 use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::{Global, block_on};
 use bko_runtime::os::Stop;
@@ -47,6 +49,29 @@ pub(crate) fn run(
         ended.map_err(|failure| if json { Failure::silent(failure.code) } else { failure })
     };
     run().map_or_else(|failure| exit::finish(Err(failure)), ExitCode::from)
+}
+
+/// Writes the result of a command line that cannot be parsed, so that an earlier result is not taken for it.
+pub(crate) fn report_refusal(verb: &str, words: &[OsString], error: &clap::Error) {
+    if !matches!(verb, "build" | "bake") {
+        return;
+    }
+    // The whole error may quote a secret.
+    let why = error.kind().as_str().unwrap_or("wrong usage");
+    let failure = usage(format!("cannot parse the command line: {why}")).hint("see standard error for the argument");
+    let result = document(&Err(failure));
+    for path in result_files(words) {
+        // The command fails anyway, and prints why.
+        let _ = File::create(path).and_then(|mut file| writeln!(file, "{result}"));
+    }
+}
+
+/// The values of `--result-file`. clap cannot find them, because it stops at the first wrong word.
+fn result_files(words: &[OsString]) -> Vec<&OsStr> {
+    let own: Vec<&OsStr> = words.iter().map(OsString::as_os_str).take_while(|word| *word != "--").collect();
+    let joined = own.iter().copied().filter_map(|word| word.to_str()?.strip_prefix("--result-file=")).map(OsStr::new);
+    let apart = own.windows(2).filter(|pair| pair[0] == "--result-file").map(|pair| pair[1]);
+    joined.chain(apart.filter(|value| !value.as_encoded_bytes().starts_with(b"-"))).collect()
 }
 
 /// The result. It is an interface: docs/farm/ci.md.

@@ -182,6 +182,8 @@ impl Controller {
         let name = valid.spec.restore_from_snapshot.as_ref().filter(|_| volume::is_copy(valid.key.as_str()))?;
         let all = match self.view.snapshots(name.strip_prefix("snap-")?.split_once('-')?.0) {
             Err(Unknown::Unserved) => Vec::new(),
+            // Without a class we have no right to see whether it still exists.
+            Err(Unknown::Unread) if self.settings.snapshots.class.is_empty() => Vec::new(),
             all => all.ok()?,
         };
         let claim = set.spec.as_mut()?.volume_claim_templates.as_mut()?.first_mut()?.spec.as_mut()?;

@@ -237,6 +237,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(volumes::discard::a_reset_waits_for_builds_and_leaves_nothing_to_restore).serial().guard(),
         test!(volumes::discard::rm_waits_for_the_builds_of_clones_and_deletes_an_orphan).variant().guard(),
         test!(volumes::growth::what_is_switched_off_is_told),
+        test!(volumes::snapshots::a_clone_waits_for_no_snapshot_in_a_farm_without_a_class),
         test!(volumes::expiry::the_oldest_and_the_unused_caches_expire_unless_exempt),
         test!(volumes::sweeper::orphans_are_swept_unless_there_are_many),
         test!(lifecycle::a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_coming).variant(),

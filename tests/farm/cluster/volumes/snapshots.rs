@@ -1,5 +1,5 @@
 //! Snapshots, from a cluster without their CRD to a project that is made again from one. It is one
-//! test, because the CRD belongs to the whole cluster.
+//! test, because the CRD belongs to the whole cluster. A farm without a class needs no CRD, and has its own test.
 
 use std::sync::Arc;
 
@@ -235,5 +235,18 @@ async fn forks_and_a_project_made_again_begin_from_the_last_snapshot(
         ensure!(spec["dataSource"]["name"] == last && spec["resources"]["requests"]["storage"] == "64Gi", "{claim}");
         rig.project(KEY, last, |project| project["status"]["lastSnapshot"] == last).await?;
     }
+    Ok(())
+}
+
+pub(crate) async fn a_clone_waits_for_no_snapshot_in_a_farm_without_a_class(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let rig = Rig::start(&cluster, "classless", &[]).await?;
+    rig.server.route(REPO).await?;
+    let gone = Patch::Merge(json!({"status": {"lastSnapshot": format!("snap-{KEY}-1")}}));
+    rig.projects.patch_status(KEY, &PatchParams::default(), &gone).await?;
+    rig.set(KEY, json!({"fanout": 1})).await?;
+    let claim = rig.claim(&format!("c1{KEY}"), "the clone's claim", Value::is_object).await?;
+    ensure!(claim["spec"]["dataSource"].is_null(), "{claim}");
     Ok(())
 }

@@ -90,6 +90,17 @@ pub(crate) async fn prune_and_rm_discard_the_cold_cache(machine: Arc<Machine>) -
         ensure!(!words.contains(&word) && printed.contains(EXPORT), "a layer came back after {verb}:\n{printed}");
         words.push(word);
     }
+    farm.stop().await?;
+
+    farm.set_flags(&[]);
+    farm.start().await?;
+    host::printed(farm.run("rm", &[bko_testkit::server::KEY])?)?;
+    farm.stop().await?;
+    let ([bucket, endpoint], port) = (bucket_flags(&s3), format!("--host-port={}", s3.address.port()));
+    farm.set_flags(&[bucket.as_str(), endpoint.as_str(), port.as_str()]);
+    farm.start().await?;
+    let (word, printed) = build(&farm, "reset", "--builder=buildctl").await?;
+    ensure!(!words.contains(&word), "a layer came back after a reset without the bucket:\n{printed}");
     farm.stop().await
 }
 

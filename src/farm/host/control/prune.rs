@@ -68,12 +68,17 @@ async fn empty(control: &Control, key: &ProjectKey) -> Result<Json<Pruned>, Cont
 }
 
 impl Control {
-    /// Gives the project's cold cache a new name, if it has one.
+    /// Gives the project's cold cache a new name. A farm without a bucket may have had one, and get it again.
     pub(super) fn rename_cold_cache(&self, key: &ProjectKey) -> Result<(), ControlRefusal> {
-        if self.core.settings.cold_cache.is_none() || !cold_cache::is_entitled(key) {
+        if !cold_cache::is_entitled(key) {
             return Ok(());
         }
         let recorded = generations::record(&self.core.common.layout, key.as_str());
+        if let (Err(error), None) = (&recorded, &self.core.settings.cold_cache) {
+            // Most such farms never had a bucket, so this must not fail their `prune` or `rm`.
+            tracing::warn!(project.key = %key, %error, "the reset was not recorded; repeat it if you add a bucket");
+            return Ok(());
+        }
         recorded.map_err(|why| ControlRefusal::Failed(format!("the cold cache of {key} was not discarded: {why}")))
     }
 

@@ -52,7 +52,9 @@ pub(super) async fn an_outage_fills_no_disk_and_a_new_base_closes_its_gap(cluste
     let stored = world.caught_up().await?;
     ensure!(stored.wants_base() && stored.spans().len() == 1, "{stored:?}");
     let (report, found) = world.restore(None).await?;
-    ensure!(found == rows && report.warning.as_ref().is_some_and(|said| said.contains("after a gap")), "{report:?}");
+    // The request that met the outage is repeated for a while, so its segment may still arrive.
+    ensure!(matches!(found.strip_prefix(&rows[..]), Some([] | [100])), "want {rows:?}, found {found:?}");
+    ensure!(report.warning.as_ref().is_some_and(|said| said.contains("after a gap")), "{report:?}");
 
     world.base().await?;
     let stored = world.stored().await?;

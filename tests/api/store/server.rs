@@ -100,7 +100,7 @@ async fn a_store_tells_of_an_outage_and_outlasts_it(_: Arc<Cluster>) -> Result<(
         database.sql("alter role store_outage password 'another'").await?;
         eventually("the store knows the cause", async || {
             database.sql(end).await?;
-            tells(store.workspace().await, "the login was rejected")
+            tells(store.workspace().await, "the server rejected the login")
         })
         .await?;
         std::fs::write(&database.url_file, database.url().replace(PASSWORD, "another"))?;

@@ -16,6 +16,7 @@ use crate::writes::sql;
 use crate::{console, filled, location, policies, rehearsals};
 
 const APP: &str = filled::APP;
+const MANUAL: &str = "docs/apps/addons.md";
 /// Adds the version of its server to the table `seen`, five times a second.
 const WEB: &str = "trap 'exit 0' TERM; httpd -p $PORT -h /etc; while :; do \
     psql -q $DATABASE_URL -c 'INSERT INTO seen DEFAULT VALUES'; sleep 0.2; done";
@@ -77,7 +78,7 @@ async fn app(world: &World, code: i32, words: &str) -> Result<String> {
 
 /// Runs the block of the manual with these words.
 async fn manual(world: &World, words: &str) -> Result<String> {
-    let page = std::fs::read_to_string("docs/apps/addons.md")?;
+    let page = std::fs::read_to_string(MANUAL)?;
     let mut blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     world.ends(0, APP, blocks.find(|block| block.contains(words)).context("the manual has no such block")?).await
 }

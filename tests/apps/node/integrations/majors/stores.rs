@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::{app, manual};
+use super::{MANUAL, app};
 use crate::world::{World, all, mentions};
 
 const SMALL: &str = "--persistent --size shared-m";
@@ -37,7 +37,10 @@ async fn delete(world: &World, store: &str) -> Result<()> {
 
 async fn valkey_is_updated(world: &World) -> Result<()> {
     begin(world, "cache", "", "valkey_version:8.").await?;
-    manual(world, "redis update cache --version 9").await?;
+    let update = "redis update cache --version 9";
+    mentions(&std::fs::read_to_string(MANUAL)?, &[&format!("`app {update}`")])?;
+    app(world, 0, "redis backup cache").await?;
+    app(world, 0, update).await?;
     holds(world, "cache", "valkey_version:9.").await
 }
 

@@ -65,5 +65,5 @@ async fn a_key_that_only_a_cache_has_is_found_and_the_projects_own_comes_first()
     assert_eq!(outcome(&world, build(&world, &old, &keeps).await).await, (own, "canary-of-the-project".into()));
     let more = format!("more = \"{}\"\n", "y".repeat(200));
     let cause = build(&world, &old, &[("keeps", &more)]).await.failed("BuildFailed").cause;
-    assert!(cause.contains("store.toml, mostly idle, and the limit is 32768"), "{cause}");
+    assert!(cause.contains("store.toml files, mostly idle, and the limit is 32768"), "{cause}");
 }

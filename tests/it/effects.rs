@@ -66,6 +66,9 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
         _ if name.starts_with("apps.buckets.") && name != "apps.buckets.enabled" => {
             [apps(name), vec![("apps.buckets.enabled", json!(true))]].concat()
         }
+        "apps.templates.revision" | "apps.templates.forge" => {
+            [apps(name), vec![("apps.templates.repository", json!("https://git.example.com/acme/templates"))]].concat()
+        }
         "apps.logs.enabled" => [apps(name), vec![("apps.drains.enabled", json!(true))]].concat(),
         _ if name.starts_with("apps.logs.") => {
             [context("apps.logs.enabled"), vec![("apps.logs.enabled", json!(true))]].concat()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use bko_apps_core::api::{Git, Image};
+use bko_apps_core::api::{Commit, Git, Image};
 use bko_apps_core::connection::{Check, Notice, Repository};
 use bko_apps_core::preview::Request;
 use bko_apps_core::reconcile::{ImageQuery, Settings, Unavailable};
@@ -88,6 +88,12 @@ pub trait Environment: Send + Sync {
 
     /// Copies the files of a commit into the source store of the project with this id, and returns the archive's SHA-256.
     fn store_commit<'a>(&'a self, _repository: &'a Repository, _commit: &'a str, _id: &'a str) -> Lookup<'a, String> {
+        unanswered()
+    }
+
+    /// The subject and the author of a commit.
+    #[doc(hidden)]
+    fn describe_commit<'a>(&'a self, _repository: &'a Repository, _commit: &'a str) -> Lookup<'a, Commit> {
         unanswered()
     }
 

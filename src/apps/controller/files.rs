@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bko_apps_core::api::{Git, Image};
+use bko_apps_core::api::{Commit, Git, Image};
 use bko_apps_core::config::{Config, REGISTRY, RoutingMode};
 use bko_apps_core::connection::{Check, Notice, Repository};
 use bko_apps_core::preview::Request;
@@ -210,6 +210,13 @@ impl Environment for Files {
         Box::pin(async move {
             let (forge, loaded) = (self.forge(repository).await?, self.loaded());
             pull_requests::store_commit(&forge, commit, &loaded.source_store, id, &loaded.settings.key).await
+        })
+    }
+
+    fn describe_commit<'a>(&'a self, repository: &'a Repository, commit: &'a str) -> Lookup<'a, Commit> {
+        Box::pin(async move {
+            let found = self.forge(repository).await?.commit(commit).await.map_err(forge::unavailable)?;
+            Ok(Commit::new(commit, &found.subject, &found.author))
         })
     }
 

@@ -1,4 +1,4 @@
-//! What lies between two commits.
+//! Single commits, and what lies between two.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +28,19 @@ pub struct Comparison {
 }
 
 impl Repository {
+    /// Reads the commit with this whole hash, which may be the head of a fork's request.
+    #[doc(hidden)]
+    pub async fn commit(&self, id: &str) -> Result<Commit, Trouble> {
+        let id = hash(id)?;
+        let path = match self.kind {
+            Kind::GitHub => format!("/commits/{id}?per_page=1"),
+            Kind::GitLab => format!("/repository/commits/{id}?stats=false"),
+            Kind::Gitea => format!("/git/commits/{id}?stat=false&files=false&verification=false"),
+        };
+        let found = self.send(Need::Commits, Method::GET, &path, Value::Null).await?;
+        commit(self.kind, &found).ok_or_else(|| self.not_understood())
+    }
+
     /// Compares two whole hashes. None if the forge lacks one of them, or its answer is too large to be read.
     pub async fn compare(&self, base: &str, head: &str) -> Result<Option<Comparison>, Trouble> {
         let (base, head) = (hash(base)?, hash(head)?);

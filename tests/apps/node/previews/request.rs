@@ -32,8 +32,9 @@ async fn is_opened(shop: &Shop<'_>) -> Result<u64> {
     let number = shop.forge.propose(USER, REPOSITORY, BRANCH).await?;
     let app = preview(number);
     shop.shows(&app, &["version: proposed", "rows: []", &format!("API_KEY={PREVIEW_KEY}")]).await?;
-    let releases = shop.world.object(&app, "releases").await?.to_string();
-    mentions(&releases, &["\"subject\":\"Propose a change\"", &format!("\"SHPYRD_APP_HOST\":\"{app}.")])?;
+    let release = shop.world.object(&app, &format!("releases/{app}-v1")).await?;
+    mentions(text(&release["metadata"]["annotations"]["shpyrd.io/commit"]), &["\"subject\":\"Propose a change\""])?;
+    mentions(&release.to_string(), &[&format!("\"SHPYRD_APP_HOST\":\"{app}.")])?;
     mentions(&shop.ask(Method::GET, &app, "").await?, &[super::packages::DOWNLOADED])?;
     shop.has_builder(&format!("fork{number}-p")).await?;
     shop.anybody_gets(&app, 401).await?;

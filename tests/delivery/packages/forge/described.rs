@@ -70,6 +70,9 @@ async fn all_is_asked_of(kind: Kind, wanted: &[&str], states: &[&str]) {
     assert_eq!(repository.changed_by(1).await.unwrap().unwrap(), ["api/b", "web/new", "web/old"]);
     assert_eq!(archived(repository, &of_fork, 1000).await.unwrap(), of_fork);
 
+    let commit = repository.commit(&of_fork).await.unwrap();
+    assert_eq!((&commit.id, &*commit.subject, &*commit.author), (&of_fork, "Subject", "Ada"));
+
     let forward = repository.compare(&base, &head).await.unwrap().unwrap();
     assert_eq!(forward.commits.iter().map(|commit| &commit.id).collect::<Vec<_>>(), [&head, &middle]);
     assert_eq!((forward.total, &*forward.commits[0].subject), (2, "Subject"));

@@ -140,6 +140,7 @@ async fn paths_between_commits_are_known_unless_history_was_rewritten() {
     let commits: Vec<_> = forward.commits.iter().map(|it| (&it.id, &*it.subject, &*it.author)).collect();
     assert_eq!((commits, forward.total), (vec![(&third, "third", "Ada"), (&second, "second", "Ada")], 2));
     assert_eq!(forward.commits[0].time.to_string(), hosted.sh("git log -1 --format=%ct"));
+    assert_eq!(hosted.repository.commit(&third).await.unwrap(), forward.commits[0]);
     assert_eq!(forward.paths.unwrap(), ["old", "third", "web/n ü"]);
     assert_eq!(compare(&third, &third).await.unwrap().paths, Some(Vec::new()));
 

@@ -130,6 +130,9 @@ def github(method, path, query, body):
             return page(files(example[0]), query)
         case "GET", "/tarball/{ref}":
             return 302, b"", {"Location": f"/codeload/{value}"}
+        case "GET", "/commits/{ref}":
+            commit = dict(example["commit"], message="Subject\n\nBody", author=dict(name="Ada"))
+            return 200, dict(example, sha=value, commit=commit), {}
         case "GET", "/compare/{basehead}":
             status = {BASE: "ahead", FORK: "diverged"}.get(value[:40])
             first = example["commits"][0]
@@ -215,6 +218,9 @@ def gitlab(method, path, query, body):
             commits = [dict(id=a, parent_ids=[b], title="Subject", author_name="Ada", created_at=TIME) for a, b in line]
             answer = dict(commits=commits, diffs=diffs, compare_timeout=False)
             return (200, answer, {}) if given["from"] in (BASE, FORK) else MISSING
+        case "GET", "/repository/commits/:":
+            takes(optional="stats")
+            return 200, dict(id=values[0], title="Subject", author_name="Ada", created_at=TIME), {}
         case "GET", "/repository/commits/:/statuses":
             takes()
             listed = [dict(one, status=one["state"], state=None, allow_failure=False) for one in statuses(values[0])]

@@ -24,7 +24,7 @@ await tell({
   async "a crash links to the stored logs of its time"() {
     await dana.open(`/apps/${given.app}`);
     const link = await dana.page.locator("#exits tr", { hasText: "code 3" }).locator("a").getAttribute("href");
-    await dana.page.goto(new URL(link ?? "", given.url).href);
+    await dana.page.goto(new URL(link ?? "", dana.address).href);
     mentions(await dana.text(), "Stored logs", "FATAL: invoice 4711 has no customer");
   },
 

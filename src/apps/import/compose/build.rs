@@ -33,6 +33,13 @@ pub(super) fn read(services: &[&Service<'_>], folder: &Folder<'_>, dotenv: &Dote
     }
 }
 
+/// Whether the folder that is built has a Procfile, which then names the process types of the image.
+pub(super) fn has_procfile(services: &[&Service<'_>], folder: &Folder<'_>, dotenv: &Dotenv) -> bool {
+    let Some(build) = services.iter().map(|one| one.keys.get("build")).find(Merged::exists) else { return false };
+    let context = dotenv.read(&build.get_or_short("context")).map_or_else(|| ".".to_owned(), |(_, path)| path);
+    folder.path(&format!("./{context}/Procfile")).is_some_and(|path| folder.exists(&path))
+}
+
 fn paths(build: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Plan) {
     let (context, dockerfile) = (build.get_or_short("context"), build.get("dockerfile"));
     let read = dotenv.read(&context);

@@ -62,7 +62,10 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, main: Option<&Service<'a>>, plan
         None => coolify::routes(file, &services),
     };
     let mut hosts = public::hosts(file, &services, declared, is_template, &mut variables, plan);
-    let web = web(file, &services, &hosts);
+    let has_procfile = build::has_procfile(&services, file.folder, file.dotenv);
+    let web = web(file, &services, &hosts, has_procfile);
+    // Beside a process with its own image, one of any name may run the default command of an image without a Procfile.
+    let needs_command = has_procfile || web.is_none_or(Service::is_built);
     public::name_sites(&mut hosts, web, &mut variables, plan);
 
     let mut provided = mounts::contents(&services, &mut variables);
@@ -74,7 +77,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, main: Option<&Service<'a>>, plan
     let mut members = Vec::new();
     for service in services {
         let is_web = web.is_some_and(|web| web.name == service.name);
-        if service.is_built() && !is_web && !has_command(service) {
+        if service.is_built() && !is_web && needs_command && !has_command(service) {
             let advice = "only web runs the default command of the image that is built; give this service a `command`";
             lose(service, advice, plan);
             continue;
@@ -163,13 +166,30 @@ fn has_command(service: &Service<'_>) -> bool {
     service.keys.get("command").exists() || service.keys.get("entrypoint").exists()
 }
 
-/// The service that becomes `web`. One that others reach by this name must have it, and so must one that runs the
-/// default command of the built image. Otherwise it is the one with the first public host.
-fn web<'s, 'a>(file: &File<'s, 'a>, services: &[&'s Service<'a>], hosts: &[Host<'s, 'a>]) -> Option<&'s Service<'a>> {
+/// The pulled service that visitors reach before the user's own code: a proxy, or any server if that code has no public
+/// host. A tool such as Adminer only stands beside it.
+fn front<'s, 'a>(hosts: &[Host<'s, 'a>]) -> Option<&'s Service<'a>> {
+    let first = hosts.iter().map(|host| host.service).find(|one| one.is_proxy() || !one.is_tool())?;
+    let is_in_front = first.is_proxy() || hosts.iter().all(|host| !host.service.is_built());
+    (is_in_front && !first.is_built()).then_some(first)
+}
+
+/// The service that becomes `web`, and so gets the app's own host. One that others reach by this name must have it.
+/// One that runs the default command of the built image has it if no service is in front, or if a Procfile ties it to
+/// that name. Otherwise it is the one with the first public host.
+fn web<'s, 'a>(
+    file: &File<'s, 'a>,
+    services: &[&'s Service<'a>],
+    hosts: &[Host<'s, 'a>],
+    has_procfile: bool,
+) -> Option<&'s Service<'a>> {
     let lasting = Vec::from_iter(services.iter().copied().filter(|one| !jobs::runs_once(one, file.all, file.dotenv)));
     let find = |is_it: &dyn Fn(&Service<'a>) -> bool| lasting.iter().copied().find(|one| is_it(one));
     find(&|one| one.answers_to(&[WEB]))
-        .or_else(|| find(&|one| one.is_built() && !has_command(one)))
+        .or_else(|| {
+            let own = find(&|one| one.is_built() && !has_command(one))?;
+            Some(front(hosts).filter(|_| !has_procfile).unwrap_or(own))
+        })
         .or_else(|| hosts.first().map(|host| host.service))
         // Without a `web`, the built image would bring its own, and that would be public.
         .or_else(|| find(&|one| one.is_built()))

@@ -3,15 +3,19 @@
 use bko_apps_core::validate::WEB;
 
 use super::super::ports::{USUAL, checked};
-use super::super::routes;
 use super::super::service::Service;
+use super::super::{jobs, routes};
 use super::member::Member;
 use super::variables::{APP_ADDRESS, Variables};
-use super::{File, ports};
+use super::{File, front, has_command, ports};
 use crate::import::{Node, Plan};
 
 const BY_PATH: &str = "this route is only for some paths, and a host leads to one port for all of them; put a proxy in \
                        front, or publish the whole port under `sites`";
+
+const BEHIND: &str = "this service runs as web and has no public HTTP port, so the app has `exposure: internal`, and \
+                      visitors reach only its sites; another service gets the app's own host only if none is called \
+                      web and the folder that is built has no Procfile";
 
 /// A template's wish for a public host.
 pub(super) struct Route<'s, 'a> {
@@ -152,11 +156,27 @@ pub(super) fn write(
     for Member { service, process, .. } in members {
         let own = Vec::from_iter(hosts.iter().filter(|host| host.service.name == service.name));
         if process == WEB && own.is_empty() {
-            plan.keep_private(&service.node, "this service runs as web, and has no public HTTP port");
+            if front(hosts).is_some() {
+                // The usual advice, to publish `web`, would let visitors bypass the service in front of it.
+                plan.assume(&["exposure"], "internal");
+                service.node.remark(BEHIND);
+            } else {
+                plan.keep_private(&service.node, "this service runs as web, and has no public HTTP port");
+            }
             // A private `web` is checked on a port too, which would otherwise be the image's or 8080.
             let port = likely_port(file, service, variables).or_else(|| ports::first_for_tcp(service, variables));
             if let Some(port) = port {
                 plan.put(&service.node, &["processes", process, "port"], port);
+            }
+        } else if own.is_empty()
+            && service.is_built()
+            && !has_command(service)
+            && !jobs::runs_once(service, file.all, file.dotenv)
+        {
+            // A deploy takes a process without a command or any other setting for a misspelt one.
+            match likely_port(file, service, variables).or_else(|| ports::first_for_tcp(service, variables)) {
+                Some(port) => plan.put(&service.node, &["processes", process, "port"], port),
+                None => plan.append(&service.node, &["processes", process, "hostNames"], process.as_str()),
             }
         }
         for host in own {

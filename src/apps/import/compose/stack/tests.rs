@@ -215,6 +215,41 @@ fn own_code_keeps_its_pulled_services() {
 }
 
 #[test]
+fn the_service_in_front_of_own_code_gets_the_host_of_the_app() {
+    for image in ["nginx", "caddy", "traefik", "openresty/openresty"] {
+        for (keys, want) in [
+            (", expose: ['8000']", json!({"port": 8000})),
+            (", ports: ['127.0.0.1:9000:9000']", json!({"port": 9000})),
+            ("", json!({"hostNames": ["api"]})),
+        ] {
+            let front = format!("front: {{image: {image}, ports: ['80:80'], depends_on: [api]}}");
+            let text = format!("services: {{{front}, api: {{build: ./api{keys}}}, queue: {{image: rabbitmq}}}}");
+            let (file, notes) = import(&[("compose.yaml", &text)]);
+            let web = json!({"image": image, "port": 80, "hostNames": ["front"], "after": ["api"]});
+            assert_eq!(file["processes"], json!({"web": web, "api": want, "queue": {"image": "rabbitmq"}}), "{notes}");
+            assert!(file["exposure"].is_null(), "{file}");
+        }
+    }
+    let text = "services: {web: {image: nginx, ports: ['80:80']}, php: {build: .}, queue: {image: rabbitmq}}";
+    assert_eq!(import(&[("compose.yaml", text)]).0["processes"]["php"], json!({"hostNames": ["php"]}));
+}
+
+#[test]
+fn own_code_stays_web_beside_a_tool_or_if_it_needs_that_name() {
+    let with = |name: &str, image: &str, other_file: &str| {
+        let others = format!("other: {{image: {image}, ports: ['80:80']}}, queue: {{image: rabbitmq}}");
+        let text = format!("services: {{{name}: {{build: ./api, expose: ['8000']}}, {others}}}");
+        let (file, notes) = import(&[("compose.yaml", &text), (other_file, "web: serve")]);
+        assert!(file["exposure"] == "internal" && file["processes"]["web"]["port"] == 8000, "{file}");
+        notes
+    };
+    has(&with("api", "adminer", "api/notes"), &["change that to `external`"]);
+    for notes in [with("web", "nginx", "api/notes"), with("api", "nginx", "api/Procfile")] {
+        assert!(notes.contains("visitors reach only its sites") && !notes.contains("`external`"), "{notes}");
+    }
+}
+
+#[test]
 fn variables_that_multiply_are_refused() {
     let lines = (1..12).map(|level| format!("v{level} = '{}'\n", format!("${{v{}}}", level - 1).repeat(20)));
     let template = format!("[variables]\nv0 = 'text'\n{}[config.env]\nA = '${{v11}}'", String::from_iter(lines));

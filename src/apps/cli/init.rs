@@ -110,6 +110,9 @@ fn show(cli: &Cli, imported: &Imported) -> Outcome {
     text += &choice::of_files(unread);
     text += &import::report(notes);
     text.extend(summary.iter().map(|summary| format!("\n{summary}")));
+    if summary.is_some() {
+        text += &format!("\nFrom now on, edit {PATH}: a deploy reads neither the Compose file nor .env.\n");
+    }
     text += &format!("\nWrote {PATH}. Commit it, and run:\n");
     if needs_root || !required.is_empty() {
         text += "  bko-install app create\n";

@@ -69,7 +69,9 @@ impl Stack<'_> {
 
     /// Converts its Compose file, and creates the project with the consent to root.
     pub(super) async fn init(self) -> Result<()> {
-        eprintln!("{}", self.app(0, &format!("init {}", self.name)).await?);
+        let printed = self.app(0, &format!("init {}", self.name)).await?;
+        eprintln!("{printed}");
+        ensure!(printed.contains("a deploy reads neither the Compose file nor .env"), "{printed}");
         self.app(0, &format!("create {}", self.name)).await?;
         self.app(0, "allow-root").await.map(drop)
     }

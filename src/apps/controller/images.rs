@@ -108,6 +108,12 @@ pub(crate) fn classify(error: Error) -> Unavailable {
     if matches!(error.status(), Some(401 | 403)) {
         let cure = "store one on the Deploy page or with `bko-install app credentials set registry HOST`";
         Unavailable::Missing(format!("{error}; a private image needs a login with pull access: {cure}"))
+    } else if let Error::Tls { host, why } = &error {
+        let cure = match **why {
+            rustls::Error::InvalidMessage(_) => format!("add \"{host}\" to the value registries.http"),
+            _ => "check its certificate, and add a private CA to the value registries.caBundle".to_owned(),
+        };
+        Unavailable::Away(format!("{error}; ask an administrator to {cure}; the nodes must allow it too"))
     } else if error.class() == Class::Passing {
         Unavailable::Away(error.to_string())
     } else {
@@ -118,6 +124,20 @@ pub(crate) fn classify(error: Error) -> Unavailable {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn retried(error: Error) -> String {
+        let Unavailable::Away(message) = classify(error) else { panic!("it is not retried") };
+        message
+    }
+
+    #[test]
+    fn a_failed_handshake_names_the_value_that_fixes_it() {
+        let message = |why: rustls::Error| retried(Error::Tls { host: "a.test:5000".into(), why: Box::new(why) });
+        let plain = message(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType));
+        assert!(plain.contains("add \"a.test:5000\" to the value registries.http"), "{plain}");
+        let private = message(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer));
+        assert!(private.contains("registries.caBundle") && !private.contains("registries.http"), "{private}");
+    }
 
     #[test]
     fn pods_go_to_no_node_whose_architecture_the_image_lacks() {

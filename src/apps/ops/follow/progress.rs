@@ -10,6 +10,9 @@ use bko_apps_core::marker;
 use crate::ops::context::ready;
 use crate::ops::event::Event;
 
+/// A wait for a Git server or a registry has no deadline.
+const KEEPS_TRYING: &str = "The platform keeps trying. Ctrl-C is safe: the request continues in the cluster.";
+
 #[derive(Default)]
 pub(super) struct Progress {
     is_deploy: bool,
@@ -69,7 +72,11 @@ impl Progress {
         if ready(&status.conditions).0 == WAITING_FOR_ACCEPTANCE {
             return Vec::new();
         }
-        self.step(status, &[AppPhase::Pending, AppPhase::Building])
+        let mut events = self.step(status, &[AppPhase::Pending, AppPhase::Building]);
+        if self.awaits_server {
+            events.extend(self.once("retry", Event::Notice(KEEPS_TRYING.into())));
+        }
+        events
     }
 
     /// The rehearsal whose report is due, once. `new` is the release that was made since the request.
@@ -243,6 +250,17 @@ mod tests {
         let mut progress = second_deploy();
         progress.building(&status("Pending", "SourceUnavailable", "cannot reach the Git server", json!({})));
         assert!(progress.advice("shop").contains("a new deploy") && !progress.advice("shop").contains("cancel"));
+    }
+
+    #[test]
+    fn a_wait_for_a_server_says_once_that_it_keeps_trying() {
+        let mut progress = second_deploy();
+        let mut events = |reason: &str, why: &str| progress.building(&status("Pending", reason, why, json!({})));
+        let step = |text: &str| Event::Step(text.into());
+        assert_eq!(events("WaitingForAddon", "db"), [step("WaitingForAddon: db")]);
+        let first = [step("RegistryUnavailable: no TLS"), Event::Notice(KEEPS_TRYING.into())];
+        assert_eq!(events("RegistryUnavailable", "no TLS"), first);
+        assert_eq!(events("RegistryUnavailable", "refused"), [step("RegistryUnavailable: refused")]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bko_apps_core::api::Image;
+use bko_apps_core::config::REGISTRY;
 use bko_apps_core::image;
 use bko_apps_core::reconcile::Unavailable;
 use bko_base::json;
@@ -41,8 +42,8 @@ pub(crate) async fn look_up_as(
     let mut credentials = configurations.iter().filter_map(|text| Credentials::from_pull_secret(text.as_bytes()));
     let credentials = credentials.find(|credentials| credentials.covers(&reference.repository));
     let client = registries.with_credentials(credentials.unwrap_or_default());
-    let late =
-        |_| Unavailable::Away(format!("the registry \"{}\" did not respond in time", reference.repository.host()));
+    let host = reference.repository.host();
+    let late = |_| unanswered(host, &format!("the registry \"{host}\" did not respond in time"));
     tokio::time::timeout(TIMEOUT, read(&client, &reference, user, nodes)).await.map_err(late)?
 }
 
@@ -104,6 +105,12 @@ fn architecture(platform: &Value) -> Option<String> {
     platform["architecture"].as_str().filter(is_name).filter(|_| platform["os"] == "linux").map(str::to_owned)
 }
 
+/// Builds ask the mirrors first, so a user may expect the same of an image that is deployed by its name.
+fn unanswered(host: &str, why: &str) -> Unavailable {
+    let cure = "to use a mirror, put it into the image's name, because registries.mirrors does not apply here";
+    Unavailable::Away(if host == REGISTRY { why.to_owned() } else { format!("{why}; {cure}") })
+}
+
 pub(crate) fn classify(error: Error) -> Unavailable {
     if matches!(error.status(), Some(401 | 403)) {
         let cure = "store one on the Deploy page or with `bko-install app credentials set registry HOST`";
@@ -114,6 +121,8 @@ pub(crate) fn classify(error: Error) -> Unavailable {
             _ => "check its certificate, and add a private CA to the value registries.caBundle".to_owned(),
         };
         Unavailable::Away(format!("{error}; ask an administrator to {cure}; the nodes must allow it too"))
+    } else if let Error::Unreachable { host, .. } = &error {
+        unanswered(host, &error.to_string())
     } else if error.class() == Class::Passing {
         Unavailable::Away(error.to_string())
     } else {
@@ -137,6 +146,14 @@ mod tests {
         assert!(plain.contains("add \"a.test:5000\" to the value registries.http"), "{plain}");
         let private = message(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer));
         assert!(private.contains("registries.caBundle") && !private.contains("registries.http"), "{private}");
+    }
+
+    #[test]
+    fn an_unreachable_registry_says_how_to_use_a_mirror() {
+        let message = |host: &str| retried(Error::Unreachable { host: host.into(), why: "no route".into() });
+        let public = message("registry-1.docker.io");
+        assert!(public.contains("no route; to use a mirror, put it into the image's name"), "{public}");
+        assert!(message(REGISTRY).ends_with("no route"));
     }
 
     #[test]

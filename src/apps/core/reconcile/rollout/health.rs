@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::finding::{Finding, Health, starts};
 use super::{instance, stack};
 use crate::api::{ProcessStatus, label};
-use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step};
+use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::{order, prestart, revision, workloads};
 use crate::validate::WEB;
 
@@ -96,6 +96,9 @@ fn process<'a>(
     status.failing = all.iter().filter(|one| matches!(one, Health::Failing(_))).count().try_into().unwrap_or(i32::MAX);
     if !is_rolled {
         all.extend(refusal(pass, name, live));
+        if is_rolling && pods.is_empty() {
+            all.extend(stopping_predecessor(pass, name, live)?);
+        }
         if is_rolling && status.updated >= status.desired {
             all.extend(instance::redirected(pass, &pods, name)?);
         }
@@ -111,6 +114,22 @@ fn process<'a>(
         status.reason = Some(failing.problem.reason.to_owned());
     }
     Ok(health)
+}
+
+/// The wait of a process whose new instance is created only after the old one has stopped.
+fn stopping_predecessor<'a>(pass: &Pass<'_>, name: &str, live: &Deployment) -> Step<Option<Health<'a>>> {
+    let strategy = live.spec.as_ref().and_then(|spec| spec.strategy.as_ref()?.type_.as_deref());
+    let is_stopping = |pod: &Pod| {
+        label(&pod.metadata, label::PROCESS) == Some(name)
+            && pod.metadata.deletion_timestamp.is_some()
+            && !matches!(pod::phase(pod), "Failed" | "Succeeded")
+    };
+    if strategy != Some("Recreate") || !pass.pods()?.iter().any(is_stopping) {
+        return Ok(None);
+    }
+    let message = format!("{name}: waiting for the old instance to stop, which may take its whole stopTimeout");
+    let hint = "make the process exit on SIGTERM or lower its stopTimeout, and check the old instance's node";
+    Ok(Some(Health::Waiting(Finding { hint: Some(hint.into()), ..Finding::progress(message) })))
 }
 
 /// Why the API server takes no pod of a Deployment.

@@ -34,6 +34,26 @@ fn mounting() -> World {
 }
 
 #[test]
+fn a_rollout_says_that_it_waits_for_the_old_instance_to_stop() {
+    let mut world = mounting();
+    world.edit_volume(json!({}));
+    world.run();
+    let template = world.object("Deployment", "shop-web")["spec"]["template"].take();
+    let end = "1970-01-01T00:00:30Z";
+    let old = json!({
+        "metadata": {"name": "a", "labels": template["metadata"]["labels"], "deletionTimestamp": end},
+        "spec": template["spec"], "status": {"phase": "Running"},
+    });
+    world.edit(json!({"image": super::image("2")}));
+    world.settle();
+    assert_eq!(world.status().conditions[0].message, "v2 is rolling out, and web is starting");
+    world.observed.answers.pods = Some(vec![bko_base::json::from_value(&old).unwrap()]);
+    world.settle();
+    let waits = &world.status().conditions[0].message;
+    assert!(waits.starts_with("v2 is rolling out: web: waiting for the old instance to stop"), "{waits}");
+}
+
+#[test]
 fn a_resize_changes_the_claim_of_a_disk_and_not_that_of_a_folder() {
     for (provisioner, want) in [("ebs.csi.aws.com", "5Gi"), ("rancher.io/local-path", "1Gi")] {
         let mut world = mounting();

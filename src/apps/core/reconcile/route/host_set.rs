@@ -6,6 +6,7 @@ use bko_base::json;
 
 use super::{access, certificates};
 use crate::api::{Access, Compatibility, DnsState, DomainStatus, Protocol};
+use crate::disk;
 use crate::edge::{CertificateRequest, annotation};
 use crate::reconcile::context::Pass;
 use crate::render::EdgeRoute;
@@ -53,7 +54,8 @@ impl HostSet {
             secured: issued.map(|request| &*request.host).collect(),
             annotations,
             identity: access::identity_middleware(&pass.app.spec, access),
-            is_in_maintenance: pass.app.spec.maintenance,
+            // A stopped app has no instance to wait for.
+            is_in_maintenance: pass.app.spec.maintenance || disk::Stop::of(&pass.app.metadata).is_some(),
             has_waking_check: false,
             protocol: Protocol::Http,
             keeps_connections: false,

@@ -7,6 +7,7 @@ use super::{World, image};
 use crate::disk::STOPPED;
 use crate::edge::Traffic;
 use crate::reconcile::wake;
+use crate::render::MIDDLEWARES;
 
 fn stop(world: &mut World) {
     let stop = json!({"claim": {"name": "vol-data", "usedBytes": 2048, "sizeBytes": 1024}});
@@ -42,6 +43,21 @@ fn all_processes_stop_in_the_first_plan_and_return_unchanged() {
     resume(&mut world);
     assert_eq!((specs(&world), world.status().latest_release), (before, Some(1)));
     assert_eq!(world.warnings, ["StoppedForDisk"]);
+}
+
+#[test]
+fn web_and_sites_show_the_maintenance_page_during_a_stop() {
+    let panel = json!({"command": ["panel"], "port": 5555, "sites": {"admin": {"access": "public"}}});
+    let mut world = World::running(json!({"processes": {"web": {}, "panel": panel}}));
+    let middlewares = |world: &World| {
+        let ingresses = world.observed.edge.route.iter().filter(|live| live["kind"] == "Ingress");
+        Vec::from_iter(ingresses.map(|live| live["metadata"]["annotations"][MIDDLEWARES].clone()))
+    };
+    stop(&mut world);
+    world.run();
+    assert_eq!(middlewares(&world), ["maintenance@file,retry@file"; 2]);
+    resume(&mut world);
+    assert_eq!(middlewares(&world), ["retry@file"; 2]);
 }
 
 #[test]

@@ -17,6 +17,8 @@ use crate::ops::safety::Objects;
 
 /// The name of the bundled bucket store's claim and server.
 const BUCKET_STORE: &str = "garage";
+/// Lists the folders of each local disk, since the measured one need not be mounted at `/`. `du` counts none twice.
+const LIST_FOLDERS: &str = "du -xh -d 3 / $(findmnt -nlo TARGET -t ext4,xfs,btrfs,zfs) | sort -h  # on the node";
 
 pub(super) struct Observed {
     pub(super) objects: Objects,
@@ -153,7 +155,7 @@ impl Observed {
             let images = Key::new("node-images", None, &disk.node).freed_by("crictl rmi --prune  # on the node");
             add(images, on_disk(disk.image_bytes));
             let known = disk.claims.iter().map(|claim| claim.used_bytes).chain(disk.image_bytes);
-            let rest = Key::new("other", None, &disk.node).freed_by("du -xh -d 3 / | sort -h  # on the node");
+            let rest = Key::new("other", None, &disk.node).freed_by(LIST_FOLDERS);
             add(rest, on_disk(Some(known.fold(used_bytes(disk), u64::saturating_sub))));
         }
         let item = |(Key { kind, project, name, command }, amounts): (Key, UsageAmounts)| UsageItem {

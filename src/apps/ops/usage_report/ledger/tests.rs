@@ -96,6 +96,13 @@ fn totals_have_what_is_measured_and_notes_count_the_rest() {
 }
 
 #[test]
+fn the_advice_for_the_rest_of_a_disk_covers_separate_mounts() {
+    let usage = account(&server(), Vec::new());
+    let want = "du -xh -d 3 / $(findmnt -nlo TARGET -t ext4,xfs,btrfs,zfs) | sort -h  # on the node";
+    assert_eq!(usage.items[1].command.as_deref(), Some(want));
+}
+
+#[test]
 fn the_pod_of_a_build_is_no_process() {
     let key = server().pod_key("app-shop", "shop-b2-x", &[(label::BUILD.to_owned(), "2".to_owned())].into());
     assert_eq!((key.kind, key.project.as_deref(), key.command.as_deref()), ("builds", Some("shop"), None));

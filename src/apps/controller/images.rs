@@ -107,8 +107,8 @@ fn architecture(platform: &Value) -> Option<String> {
 
 /// Builds ask the mirrors first, so a user may expect the same of an image that is deployed by its name.
 fn unanswered(host: &str, why: &str) -> Unavailable {
-    let cure = "to use a mirror, put it into the image's name, because registries.mirrors does not apply here";
-    Unavailable::Away(if host == REGISTRY { why.to_owned() } else { format!("{why}; {cure}") })
+    let advice = "to use a mirror, put it into the image's name, because registries.mirrors does not apply here";
+    Unavailable::Away(if host == REGISTRY { why.to_owned() } else { format!("{why}; {advice}") })
 }
 
 pub(crate) fn classify(error: Error) -> Unavailable {
@@ -116,11 +116,11 @@ pub(crate) fn classify(error: Error) -> Unavailable {
         let cure = "store one on the Deploy page or with `bko-install app credentials set registry HOST`";
         Unavailable::Missing(format!("{error}; a private image needs a login with pull access: {cure}"))
     } else if let Error::Tls { host, why } = &error {
-        let cure = match **why {
+        let advice = match **why {
             rustls::Error::InvalidMessage(_) => format!("add \"{host}\" to the value registries.http"),
             _ => "check its certificate, and add a private CA to the value registries.caBundle".to_owned(),
         };
-        Unavailable::Away(format!("{error}; ask an administrator to {cure}; the nodes must allow it too"))
+        Unavailable::Away(format!("{error}; ask an administrator to {advice}; the nodes must allow it too"))
     } else if let Error::Unreachable { host, .. } = &error {
         unanswered(host, &error.to_string())
     } else if error.class() == Class::Passing {

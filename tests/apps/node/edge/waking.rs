@@ -149,7 +149,7 @@ async fn a_slow_start_is_awaited(app: Project<'_>) -> Result<()> {
 async fn a_site_wakes_its_app(app: Project<'_>) -> Result<()> {
     app.stage("a request to a site", async {
         app.world.sh("", &format!("mkdir {0}; bko-install app create {0}", app.name)).await?;
-        let panel = json!({"command": ["/echo"], "port": 8080, "sites": {"panel": {}}});
+        let panel = json!({"command": ["/echo"], "port": 8081, "sites": {"panel": {}}});
         let mut processes = json!({"web": sleeps("wait"), "panel": panel});
         for process in ["web", "panel"] {
             processes[process]["resources"] = json!({"requests": {"cpu": "5m", "memory": "16Mi"}});

@@ -107,20 +107,32 @@ async fn story(user: &User) -> Result<()> {
     if let Some(workflows) = &workflows {
         Box::pin(workflows.continue_after_upgrade()).await?;
     }
-    Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images])).await?;
+    // The app's second release has fields that the schema of an early release cannot hold.
+    let lost_field = match (has_families, has_console, has_workflows) {
+        (true, false, _) => Some(".spec.runAs"),
+        (true, true, false) => Some(".spec.defaultEnv"),
+        _ => None,
+    };
+    Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images], lost_field)).await?;
     if let Some(workflows) = &workflows {
         workflows.continue_after_rollback().await?;
     }
     Ok(())
 }
 
-/// `first` and `images` are those of the servers before and after the upgrade.
-async fn go_back(user: &User, pages: &[String], data: Option<&Data<'_>>, [first, images]: [&str; 2]) -> Result<()> {
+/// `first` and `images` are those of the servers before and after the upgrade. With a `lost_field`, the rollback must
+/// first be refused for it.
+async fn go_back(
+    user: &User,
+    pages: &[String],
+    data: Option<&Data<'_>>,
+    [first, images]: [&str; 2],
+    lost_field: Option<&str>,
+) -> Result<()> {
     let mut rollback = "current cluster rollback --timeout 5m".to_owned();
-    if !pages.is_empty() && data.is_none() {
-        // The new release of the app says as whom it runs, which the earlier schema cannot hold.
+    if let Some(field) = lost_field {
         let refusal = user.sh(&format!("! {rollback}")).await?;
-        ensure!(refusal.contains("Release app-hello/hello-v2: .spec.runAs is no longer a field"), "{refusal}");
+        ensure!(refusal.contains(&format!("Release app-hello/hello-v2: {field} is no longer a field")), "{refusal}");
         ensure!(user.sh(IMAGES).await? == images, "the refused rollback has changed the servers");
         rollback.push_str(" --confirm-prune");
     }

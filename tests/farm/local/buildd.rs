@@ -2,6 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -134,10 +135,11 @@ pub(crate) async fn the_caches_and_clients_of_its_runtime_docker_are_taken_over(
     Ok(())
 }
 
-/// Makes its image of the stock one, with an init that starts the daemon.
+/// Makes its image of the stock one, with an init that starts the daemon. LXC gives an init no `PATH`.
 const IMAGE: &str = r#"set -e; mkdir -p rootfs/sbin; tar -xOf "$0" layer.tar | tar -x -C rootfs
 echo "{architecture: $(uname -m), creation_date: 1}" >metadata.yaml
-printf '#!/bin/sh\nexec buildkitd --root /var/lib/buildkit --addr unix:///out/buildkitd.sock\n' >rootfs/sbin/init
+printf '#!/bin/sh\nexport PATH=/usr/bin:/bin\n' >rootfs/sbin/init
+echo 'exec buildkitd --root /var/lib/buildkit --addr unix:///out/buildkitd.sock' >>rootfs/sbin/init
 chmod +x rootfs/sbin/init; tar -cf image.tar metadata.yaml rootfs"#;
 
 /// Launches a project's instance as it does: privileged, on a dataset at the usual mount point. Its daemon's address.
@@ -161,7 +163,8 @@ async fn launch(machine: &Machine, incus: &Incus, out: &Path, key: &str) -> anyh
     }
     let socket = out.join("buildkitd.sock");
     let serves = async || {
-        socket.exists().then_some(()).with_context(|| format!("{:?}", incus.run(&["console", "--show-log", &name])))
+        // The file is there before the daemon listens, and also after a daemon that failed to start.
+        UnixStream::connect(&socket).with_context(|| format!("{:?}", incus.run(&["console", "--show-log", &name])))
     };
     eventually("its daemon serves", serves).await?;
     Ok(format!("unix://{}", socket.display()))

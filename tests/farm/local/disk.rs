@@ -104,6 +104,8 @@ pub(crate) async fn idle_caches_make_room_on_a_small_disk(machine: Arc<Machine>)
     eprintln!("{builds} builds of 900 MB on a disk of 1.2 GB in {} s", begun.elapsed().as_secs());
     // A prune that takes longer than the next build needs to fill the disk.
     let slow = build(&farm, "github.com/acme/three", "small-disk-slow", 300).await?;
+    // A daemon that is stalled before it has reported the end of its build counts as busy, and is not pruned.
+    crate::until_no_build(&mut farm, &slow.key).await?;
     let fast = build(&farm, "github.com/acme/one", "small-disk-fast", 900);
     tokio::try_join!(stall(&farm, &slow.key), fast)?;
     farm.stop().await?;

@@ -13,7 +13,7 @@ use bko_apps_core::edge;
 use bko_farm_core::names::LEASE;
 use bko_testkit::installation::{BUILDS, OPERATOR};
 use bko_testkit::{Family, Nodes, eventually, in_time, load_balancer};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::builds::Build;
 use self::placement::{GATEWAYS, WEB, leader, nodes_of, only_on, pods};
@@ -226,6 +226,16 @@ async fn init_without(world: &World, dead: &str) -> Result<()> {
     // It replaces every pod of the DaemonSet, as an upgrade does.
     world.init(&format!("{FLAGS} --set apps.nodes.crioPath=/var/lib/cni/crio")).await?;
     ensure!(instances().await? == before, "the app was restarted");
+    // Kubernetes collects the dead node's old pod up to 20 seconds later. Only its successor waits for the kubelet.
+    eventually("the DaemonSet has a new pod for the dead node", async || {
+        let path = format!("/api/v1/namespaces/bko-apps-nodes/pods?fieldSelector=spec.nodeName%3D{dead}");
+        let all = world.get(&path).await?;
+        let is_new =
+            |pod: &Value| pod["status"]["phase"] == "Pending" && pod["metadata"]["deletionTimestamp"].is_null();
+        ensure!(items(&all["items"]).iter().any(is_new), "it has none");
+        Ok(())
+    })
+    .await?;
     // Its one complaint names the node.
     let checked = world.exits(1, "", "bko-install cluster check").await?;
     let (silent, unchecked) = (format!("node \"{dead}\""), format!("not checked on node {dead}"));

@@ -81,8 +81,14 @@ async fn they_are_one_console(one: &Console, other: &Console) -> Result<()> {
     let add =
         |number: usize| [one, other][number % 2].admin.send("POST /api/teams", json!({"name": format!("t{number}")}));
     futures::future::try_join_all((0..20).map(add)).await?;
-    eventually("both have written one trail", async || (is_whole(one).await? == 20).then_some(()).context("not yet"))
-        .await?;
+    // The trail also has the projects that other tests open in this cluster.
+    eventually("both have written one trail", async || {
+        let trail = one.admin.get("/api/audit?action=addTeam&limit=100").await?;
+        ensure!(column(&trail, "outcome") == ["ok"; 20], "{trail}");
+        ensure!(is_whole(one).await? >= 20, "the check of the chain has left entries out");
+        Ok(())
+    })
+    .await?;
     // What is granted or taken at one holds at the other.
     let person = one.person("ana").await?.at(&other.url);
     let grant = one.grant("ana", "platform-viewer", "").await?;

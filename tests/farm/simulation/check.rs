@@ -69,7 +69,7 @@ fn set_written(state: &mut State, id: &Id, old: Option<&Value>, new: Option<&Val
     let epoch = text(new, GATE_EPOCH).parse::<i64>().unwrap_or(0);
     let gate = state.status(&key)["gate"].clone();
     let current = gate["epoch"].as_i64().unwrap_or(0);
-    if epoch < current {
+    if epoch < current && !only_notes_hold(old, new) {
         violate(format_args!("a write of {} took effect that was decided under epoch {epoch}, now {current}", id.1));
     }
     if replicas(new) < replicas(old) {
@@ -94,6 +94,17 @@ fn set_written(state: &mut State, id: &Id, old: Option<&Value>, new: Option<&Val
     if old["spec"]["template"] != new["spec"]["template"] && replicas(old) > 0 {
         violate(format_args!("the template of {} was changed while it ran", id.1));
     }
+}
+
+/// Whether a write changes nothing but the note of a held roll. Such a write may arrive after the gate has closed,
+/// since closing it does not touch the StatefulSet. [`taken_down`] checks what the note then allows.
+fn only_notes_hold(old: &Value, new: &Value) -> bool {
+    let others = |set: &Value| {
+        let mut annotations = set["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
+        annotations.retain(|name, _| !name.ends_with("/roll-held-since"));
+        annotations
+    };
+    text(old, ROLL_HELD_SINCE) != text(new, ROLL_HELD_SINCE) && old["spec"] == new["spec"] && others(old) == others(new)
 }
 
 fn service_written(state: &mut State, id: &Id, old: Option<&Value>, new: Option<&Value>) {

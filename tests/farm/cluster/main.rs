@@ -157,7 +157,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_webhook_that_is_down_is_named_once).variant(),
         test!(installer::a_lease_of_another_clock_is_judged_by_ours).variant(),
         test!(installer::any_text_reaches_its_object_unchanged).variant(),
-        test!(installer::a_patch_is_planned_applied_and_reverted).variant(),
+        // Its common labels reach the CRD, which all installations on the cluster share.
+        test!(installer::a_patch_is_planned_applied_and_reverted).variant().serial(),
         test!(installer::a_claim_that_waits_for_its_pod_is_deferred),
         test!(installer::an_autoscaler_keeps_its_replicas).variant(),
         test!(installer::what_is_called_settled_the_api_server_would_not_change).variant(),

@@ -299,11 +299,18 @@ values:
     max: 3600
     default: 300
     description: Time between two measurements of the disks, while there is a receiver
+safeDefaults:
+  apps.addons.waitSeconds:
+    was: 0
+    effect: commands and cron jobs wait until their add-ons accept connections; nothing restarts
+  apps.builds.daemonRule:
+    was: false
+    effect: the build daemons of apps reserve little of a node; each restarts once it is idle
+  apps.builds.giveWay:
+    was: false
+    effect: builds, backups and previews give way to apps on a full node; build daemons restart once they are idle
 earlierDefaults:
-  apps.addons.waitSeconds: 0
   apps.builds.allArchitectures: false
-  apps.builds.daemonRule: false
-  apps.builds.giveWay: false
   apps.routing.mode: none
   images.mirrorAddons: false
 generated:

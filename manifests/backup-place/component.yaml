@@ -97,10 +97,19 @@ values:
     type: image
     default: $images.rclone
     description: Image with rclone and sh on its PATH, which serves the backup location to those Jobs, and a folder to the controller
-earlierDefaults:
-  backup.images: false
-  backup.log: false
-  backup.volumes: false
+safeDefaults:
+  backup.images:
+    was: false
+    when: {apps.enabled: true}
+    effect: the images of live releases are backed up; nothing restarts
+  backup.log:
+    was: false
+    when: {apps.enabled: true}
+    effect: built-in databases can return to any second; each restarts once
+  backup.volumes:
+    was: false
+    when: {apps.enabled: true}
+    effect: volumes, buckets and persistent Redis are backed up; nothing restarts
 generated:
   - namespace: bko-backup
     secret: "{{ backup.secret }}"

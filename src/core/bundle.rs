@@ -70,6 +70,9 @@ pub struct Component {
     pub images: Vec<String>,
     /// Defaults that its values had in earlier releases, and that installations of those keep.
     pub earlier_defaults: BTreeMap<String, Value>,
+    /// Its protections that earlier releases lacked, and that an upgrade switches on. Each has the name of its value, or
+    /// a name without a dot if no value switches it.
+    pub safe_defaults: BTreeMap<String, DefaultChange>,
     /// Its switches that are on by default where other values are as given.
     pub implied_by: BTreeMap<String, BTreeMap<String, Value>>,
     /// Random values that are made once and kept.
@@ -85,6 +88,20 @@ impl Component {
     pub fn switch(&self) -> Option<String> {
         self.family.as_ref().map(|family| format!("{family}.enabled"))
     }
+}
+
+/// How a default has become safe.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DefaultChange {
+    /// The default of earlier releases. Null for a protection that no value switches.
+    #[serde(default)]
+    pub was: Value,
+    /// The values with which the change has an effect.
+    #[serde(default)]
+    pub when: BTreeMap<String, Value>,
+    /// What changes and what restarts, for the plan.
+    pub effect: String,
 }
 
 /// A random value that is made once; texts are templates.
@@ -122,6 +139,8 @@ struct ComponentFile {
     values: IndexMap<String, ValueSpec>,
     #[serde(default, rename = "earlierDefaults")]
     earlier_defaults: BTreeMap<String, Value>,
+    #[serde(default, rename = "safeDefaults")]
+    safe_defaults: BTreeMap<String, DefaultChange>,
     #[serde(default, rename = "impliedBy")]
     implied_by: BTreeMap<String, BTreeMap<String, Value>>,
     #[serde(default)]
@@ -205,7 +224,8 @@ impl Reader {
         }
         self.faults.extend(file.policy.fault().map(|message| Fault::of(path, format!("policy: {message}"))));
         self.declare(path, name, file.values);
-        for (value, earlier) in &file.earlier_defaults {
+        let unsafe_values = file.safe_defaults.iter().filter(|(name, _)| name.contains('.'));
+        for (value, earlier) in file.earlier_defaults.iter().chain(unsafe_values.map(|(name, it)| (name, &it.was))) {
             let own = self.values.get(value).filter(|declared| declared.owner == name);
             let problem =
                 own.map_or(Some("not a value of this component".into()), |own| own.spec.accept(earlier).err());
@@ -225,6 +245,7 @@ impl Reader {
             enabled: file.enabled,
             images: file.images,
             earlier_defaults: file.earlier_defaults,
+            safe_defaults: file.safe_defaults,
             implied_by: file.implied_by,
             generated: file.generated,
             policy: file.policy,

@@ -108,6 +108,8 @@ pub fn plan(
         values: None,
         remembered: Default::default(),
         derived: Default::default(),
+        safe_defaults: Vec::new(),
+        earlier_defaults: Default::default(),
         kept,
         guards,
         made: 0,

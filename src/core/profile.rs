@@ -27,7 +27,7 @@ use crate::bundle::{Bundle, Declared};
 use crate::fault::{Fault, Faults, unless};
 use crate::object::Runlevel;
 pub use brought::Brings;
-pub use defaults::kept_defaults;
+pub use defaults::{SafeDefault, kept_defaults};
 use levels::Chain;
 use own::{Additions, OwnComponent};
 use values::Layers;
@@ -167,7 +167,9 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
         let warning = omitted::place_or_report(component, &chain.name, &mut runlevels, &values);
         values.warnings.extend(warning);
     }
-    values.begin_with_defaults(runlevels.values().flatten().filter_map(|name| bundle.components.get(name)));
+    for component in runlevels.values().flatten().filter_map(|name| bundle.components.get(name)) {
+        values.take_defaults(bundle, component, &request.defaults);
+    }
     for OwnComponent { declared, .. } in &additions.components {
         runlevels.entry(declared.runlevel).or_default().push(declared.name.clone());
     }

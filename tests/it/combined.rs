@@ -112,8 +112,10 @@ fn an_installation_that_has_apps_keeps_its_values() {
     for (profile, recorded) in [("apps", &[][..]), ("apps", &own_rules[..]), ("eks", &by_hand[..])] {
         let recorded = recorded.iter().cloned().collect();
         let values = resolved(&Request { defaults: defaults.clone(), recorded, ..request(profile, &[]) }).unwrap();
-        assert!(values.iter().all(|(_, entry)| !entry.source.to_string().ends_with("apps.enabled")), "{profile}");
-        assert_eq!(values.tree()["apps"]["addons"]["waitSeconds"], 0);
+        for name in ["identity.dataPath", "oidc.providers", "registries.ownAuthority"] {
+            assert_eq!(values.get(name), of_profile.get(name), "{profile}: {name}");
+        }
+        assert_eq!(values.get("apps.routing.mode"), Some(&json!("none")), "{profile}");
     }
 }
 

@@ -319,7 +319,7 @@ fn faults_of_a_bundle_name_its_files() {
             "manifests/a/component.yaml: default of \"a\": expected an integer, found \"x\"",
             "manifests/a/component.yaml: image value \"nothing\" is not declared",
             "manifests/a/component.yaml: needs \"z\", which does not exist",
-            "manifests/b/component.yaml:2: unknown field `valus`, expected one of `description`, `family`, `runlevel`, `needs`, `enabled`, `images`, `values`, `earlierDefaults`, `impliedBy`, `generated`, `policy`",
+            "manifests/b/component.yaml:2: unknown field `valus`, expected one of `description`, `family`, `runlevel`, `needs`, `enabled`, `images`, `values`, `earlierDefaults`, `safeDefaults`, `impliedBy`, `generated`, `policy`",
             "manifests/c: value \"c.d.e\" lies within value \"c.d\"",
             "manifests/d/x.yaml: has no component.yaml beside it",
             "manifests/e/component.yaml: value \"c.d\" is declared twice",

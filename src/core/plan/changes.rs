@@ -38,6 +38,12 @@ pub struct Plan {
     /// Values that were read from the cluster, by this run or an earlier one.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub derived: BTreeMap<String, Value>,
+    /// Protections that the run switches on in an installation of an earlier release.
+    #[serde(rename = "safeDefaults", skip_serializing_if = "Vec::is_empty")]
+    pub safe_defaults: Vec<crate::profile::SafeDefault>,
+    /// Values that keep the default of an earlier release.
+    #[serde(rename = "earlierDefaults", skip_serializing_if = "BTreeMap::is_empty")]
+    pub earlier_defaults: BTreeMap<String, Value>,
     /// Entries of the inventory that stay although nothing wants them.
     #[serde(skip)]
     pub kept: Vec<InventoryEntry>,

@@ -32,7 +32,12 @@ impl fmt::Display for Plan {
         if let Some(values) = &self.values {
             write!(f, "{values}")?;
         }
+        if !self.safe_defaults.is_empty() {
+            writeln!(f, "safe defaults that this upgrade applies")?;
+        }
+        self.safe_defaults.iter().try_for_each(|default| writeln!(f, "  {default}"))?;
         for (heading, values) in [
+            ("kept from an earlier release (today's default needs your consent with --set)", &self.earlier_defaults),
             ("read from the cluster (change with --set, or read again with --unset NAME)", &self.derived),
             ("remembered from earlier runs (forget with --unset NAME or --reset-values)", &self.remembered),
         ] {

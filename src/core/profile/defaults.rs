@@ -1,34 +1,70 @@
-//! Defaults that have changed between releases: an installation keeps the one that it began with. Pure.
+//! Defaults that have changed between releases. Pure.
 //!
-//! A component lists such values under `earlierDefaults`. Each run records their defaults as it used them, so an
-//! installation that has the component and no such entry was made before the change. Any other entry of the
+//! An installation takes each of a component's `safeDefaults` with its upgrade, and the plan names it. It keeps its
+//! `earlierDefaults`, whose change would delete history or alter what users see. Each run records both as it used them,
+//! so an installation that has the component and no such entry was made before the change. Any other entry of the
 //! record is a default that was read from the cluster.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
+use serde::Serialize;
 use serde_json::Value;
 
 use super::values::{Kept, Layers, Source, Values};
 use crate::bundle::{Bundle, Component};
 
-/// The defaults that an installation keeps. `has` says whether it has a component.
+/// A protection that a run switches on in an installation that lacked it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct SafeDefault {
+    /// The name of the value, or of the protection if no value switches it.
+    pub name: String,
+    /// The new default of that value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<Value>,
+    /// What changes, and what restarts.
+    pub effect: String,
+}
+
+impl fmt::Display for SafeDefault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let value = self.value.as_ref().map(|value| format!("={}", crate::emit::to_flow(value))).unwrap_or_default();
+        write!(f, "{}{value}: {}", self.name, self.effect)
+    }
+}
+
+/// The defaults that an installation has had so far. `has` says whether it has a component.
 pub fn kept_defaults(
     bundle: &Bundle,
     recorded: &BTreeMap<String, Value>,
     has: impl Fn(&str) -> bool,
 ) -> BTreeMap<String, Value> {
+    let before_the_changes = |component: &Component| {
+        let unsafe_ones = component.safe_defaults.iter().map(|(name, change)| (name.clone(), change.was.clone()));
+        Vec::from_iter(component.earlier_defaults.clone().into_iter().chain(unsafe_ones))
+    };
     let installed = bundle.components.values().filter(|component| has(&component.name));
-    installed.flat_map(|component| component.earlier_defaults.clone()).chain(recorded.clone()).collect()
+    installed.flat_map(before_the_changes).chain(recorded.clone()).collect()
+}
+
+/// Today's default of a value. A protection that no value switches is on.
+fn current_default(bundle: &Bundle, name: &str) -> Value {
+    bundle.values.get(name).map_or(Value::Bool(true), |declared| declared.spec.default.clone())
 }
 
 impl Layers<'_> {
     /// The layer below the profile.
     pub(super) fn defaults(&mut self, kept: &BTreeMap<String, Value>) {
+        let bundle = self.bundle;
         for (name, raw) in kept {
-            let Some(spec) = self.bundle.values.get(name).map(|declared| &declared.spec) else { continue };
+            if bundle.components.values().any(|it| it.safe_defaults.contains_key(name)) {
+                self.values.defaults.insert(name.clone(), current_default(bundle, name));
+                continue;
+            }
+            let Some(spec) = bundle.values.get(name).map(|declared| &declared.spec) else { continue };
             let Ok(value) = spec.accept(raw) else { continue };
             if value != spec.default {
-                let has_changed = self.bundle.components.values().any(|it| it.earlier_defaults.contains_key(name));
+                let has_changed = bundle.components.values().any(|it| it.earlier_defaults.contains_key(name));
                 let source = if has_changed { Source::EarlierDefault } else { Source::Cluster };
                 self.assign(name, value.clone(), source, Kept::No);
             }
@@ -45,8 +81,22 @@ impl Values {
 
     /// The values that were read from the cluster, and that nothing overrides.
     pub fn derived(&self) -> BTreeMap<String, Value> {
-        let read = self.iter().filter(|(_, entry)| entry.source == Source::Cluster);
-        read.map(|(name, entry)| (name.to_owned(), entry.value.clone())).collect()
+        self.with_source(&Source::Cluster)
+    }
+
+    /// The values that keep the default of an earlier release until somebody sets them.
+    pub fn earlier_defaults(&self) -> BTreeMap<String, Value> {
+        self.with_source(&Source::EarlierDefault)
+    }
+
+    /// The protections that these values switch on in the installation.
+    pub fn safe_defaults(&self) -> &[SafeDefault] {
+        &self.safe_defaults
+    }
+
+    fn with_source(&self, source: &Source) -> BTreeMap<String, Value> {
+        let chosen = self.iter().filter(|(_, entry)| entry.source == *source);
+        chosen.map(|(name, entry)| (name.to_owned(), entry.value.clone())).collect()
     }
 
     /// Turns on the switches that nobody has set and that other values imply.
@@ -60,11 +110,20 @@ impl Values {
         }
     }
 
-    /// Components that are new to the installation begin with today's defaults.
-    pub(super) fn begin_with_defaults<'c>(&mut self, components: impl Iterator<Item = &'c Component>) {
-        for name in components.flat_map(|component| component.earlier_defaults.keys()) {
-            if let Some(entry) = self.entries.get(name) {
-                self.defaults.entry(name.clone()).or_insert_with(|| entry.spec.default.clone());
+    /// Records today's defaults of a component that is new to the installation, and notes the safe defaults that
+    /// replace those in `kept`.
+    pub(super) fn take_defaults(&mut self, bundle: &Bundle, component: &Component, kept: &BTreeMap<String, Value>) {
+        for name in component.earlier_defaults.keys().chain(component.safe_defaults.keys()) {
+            self.defaults.entry(name.clone()).or_insert_with(|| current_default(bundle, name));
+        }
+        for (name, change) in &component.safe_defaults {
+            let entry = self.entries.get(name);
+            let was_unsafe = kept.get(name).is_some_and(|was| *was != current_default(bundle, name));
+            let is_set = entry.is_some_and(|entry| entry.source != Source::Default);
+            let applies = change.when.iter().all(|(name, value)| self.get(name) == Some(value));
+            if was_unsafe && !is_set && applies {
+                let value = entry.map(|entry| entry.value.clone());
+                self.safe_defaults.push(SafeDefault { name: name.clone(), value, effect: change.effect.clone() });
             }
         }
     }

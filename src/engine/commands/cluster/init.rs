@@ -102,6 +102,9 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
         cluster.report(Event::Warning { message });
     }
+    for default in wanted.values.safe_defaults() {
+        cluster.report(Event::Warning { message: format!("this upgrade applies the safe default {default}") });
+    }
     for name in wanted.values.forgotten() {
         let message = format!("recorded value \"{name}\" is unknown to this version, and is ignored");
         cluster.report(Event::Warning { message });

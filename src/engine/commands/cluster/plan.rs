@@ -59,6 +59,8 @@ async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
         install::review(&cluster, &installation, prepared).await.map_err(session::failure)?;
     plan.values = wanted.release;
     plan.derived = wanted.values.derived();
+    plan.safe_defaults = wanted.values.safe_defaults().to_vec();
+    plan.earlier_defaults = wanted.values.earlier_defaults();
     plan.remembered = wanted.values.remembered().clone();
     match args.look.output.output {
         Output::Json => report::print_json(&plan)?,

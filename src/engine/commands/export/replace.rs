@@ -53,6 +53,7 @@ pub(super) fn resolve(args: &ExportArgs, earlier: &Earlier, global: &Global) -> 
         }
         report_remembered(EARLIER_EXPORT, &values, global);
     }
+    report_safe_defaults(&values, global);
     let not_derived = for_export::at_their_default(global, &values).iter().map(|it| it.value).collect();
     Ok(Resolved { args: args.bundle.clone(), profile, values, not_derived, installed_image: None })
 }
@@ -83,8 +84,15 @@ fn from_cluster(
     if let (Some(_), Some(record)) = (&installed, &record) {
         report_replaced(&record.run, &profile, &values, global);
     }
+    report_safe_defaults(&values, global);
     let installed_image = installed.map(|record| record.run.settings.image);
     Ok(Resolved { args: bundle, profile, values, not_derived, installed_image })
+}
+
+fn report_safe_defaults(values: &Values, global: &Global) {
+    for default in values.safe_defaults() {
+        report::message(global, &format!("warning: this export applies the safe default {default}"));
+    }
 }
 
 fn recorded(args: &BundleArgs, record: Option<&Record>, global: &Global) -> Result<Recorded, Failure> {

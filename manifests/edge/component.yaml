@@ -49,8 +49,8 @@ values:
     description: Whether the edge logs each request, with the client's address and the URL
   edge.logQueries:
     type: bool
-    default: true
-    description: Whether the requests in the edge's own log have their query strings; false needs Traefik 3.7.2 or later. The logs of apps never have them
+    default: false
+    description: Whether the requests in the edge's own log have their query strings, which can hold tokens; a Traefik before 3.7.2 needs true. The logs of apps never have them
   edge.trustedProxies:
     type: list
     items: string
@@ -195,3 +195,7 @@ values:
     format: tolerations
     default: []
     description: Tolerations of the edge's pods
+safeDefaults:
+  edge.logQueries:
+    was: true
+    effect: the edge's log has no query strings; the edge restarts once if it logs requests

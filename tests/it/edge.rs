@@ -79,13 +79,15 @@ fn with_the_log_store_the_edge_logs_only_failed_and_slow_requests_unless_all_are
     let failures = access_log(&[]);
     assert_eq!(failures["filters"], json!({"statusCodes": ["500-599"], "minDuration": "2s"}));
     assert!(failures["fields"]["defaultMode"] == "drop" && failures["fields"]["names"].get("ClientHost").is_none());
+    let dropped = json!({"defaultMode": "drop"});
+    assert_eq!(failures["fields"]["queryParameters"], dropped);
     // Traefik before 3.7.2 does not start with this option.
-    assert!(failures["fields"].get("queryParameters").is_none());
-    assert_eq!(access_log(&["edge.logQueries=false"])["fields"]["queryParameters"], json!({"defaultMode": "drop"}));
+    assert!(access_log(&["edge.logQueries=true"])["fields"].get("queryParameters").is_none());
 
-    let all = json!({"format": "json", "fields": {"headers": failures["fields"]["headers"]}});
-    assert_eq!(access_log(&["edge.accessLog=true"]), all);
-    assert_eq!(file(&apps(&["edge.accessLog=true"]), "static.yaml")["accessLog"], json!({"format": "json"}));
+    let fields = json!({"headers": failures["fields"]["headers"], "queryParameters": dropped});
+    assert_eq!(access_log(&["edge.accessLog=true"]), json!({"format": "json", "fields": fields}));
+    let unstored = file(&apps(&["edge.accessLog=true"]), "static.yaml")["accessLog"].take();
+    assert_eq!(unstored, json!({"format": "json", "fields": {"queryParameters": dropped}}));
 }
 
 #[test]

@@ -95,7 +95,8 @@ buildkit_image() {
 
 traefik_image() {
     alpine_into "$1"
-    install --strip "$bin/traefik" "$1/usr/local/bin/traefik"
+    install -D --strip "$bin/traefik" "$1/usr/local/libexec/traefik"
+    install "$here/entrypoints/traefik-3.7.1.sh" "$1/usr/local/bin/traefik"
     loader_into "$1" "$bin/traefik"
     install "$here/entrypoints/traefik.sh" "$1/entrypoint.sh"
     archive "$bin/traefik.tar" "$(names library/traefik:)" "$1" \

@@ -146,6 +146,7 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
             layers.mapping(&link.place, values, &link.document, &["values"]);
         }
     }
+    chain.restore_families(&mut layers);
     layers.recorded(&request.recorded);
     request.unset.iter().for_each(|name| layers.unset(name));
     for (path, text) in &request.files {
@@ -159,8 +160,6 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     values.add_pull_secret();
     values.imply(bundle);
     values.bring(bundle, &mut faults);
-    let disabled = chain.disabled_families(bundle, &values);
-    values.warnings.extend(disabled);
     let omitted = omitted::find(bundle, &runlevels);
     compose(&mut runlevels, bundle, &values, &omitted);
     for component in omitted.iter().filter_map(|name| bundle.components.get(name)) {

@@ -171,27 +171,29 @@ fn a_switch_that_stays_is_not_blamed() {
 
 #[test]
 fn the_profile_that_switches_a_needed_family_off_is_named() {
-    for profiles in ["apps,delivery", "delivery,apps", "server,delivery"] {
-        let said = embedded(profiles, &[]).unwrap_err().to_string();
-        assert!(said.contains("needs the family farm, which profiles/delivery.yaml:"), "{profiles}: {said}");
-    }
+    let said = embedded("delivery", &[ON]).unwrap_err().to_string();
+    assert!(said.contains("needs the family farm, which profiles/delivery.yaml:"), "{said}");
 }
 
 #[test]
-fn a_list_in_which_a_profile_switches_the_farm_off_gets_a_warning() {
-    let is_warned = |values: Result<Values, String>| {
-        let said: String = values.unwrap().warnings().iter().map(ToString::to_string).collect();
-        said.contains("--profile: profile \"delivery\" switches the family farm off")
+fn a_list_of_profiles_has_the_families_of_each() {
+    let families = |values: Result<Values, String>| {
+        let tree = values.unwrap().tree();
+        ["farm", "delivery"].map(|family| tree[family]["enabled"] == true)
     };
-    for profiles in ["eks,delivery", "delivery,ha", "default,delivery"] {
-        assert!(is_warned(resolved(&request(profiles, &[]))), "{profiles}");
-        for decided in ["farm.enabled=true", "farm.enabled=false"] {
-            assert!(!is_warned(resolved(&request(profiles, &[decided]))), "{profiles} {decided}");
-        }
+    for profiles in ["eks,delivery", "delivery,ha", "default,delivery", "apps,delivery", "delivery,server"] {
+        assert_eq!(families(resolved(&request(profiles, &[]))), [true, true], "{profiles}");
+        assert_eq!(families(resolved(&request(profiles, &["farm.enabled=false"]))), [false, true], "{profiles}");
     }
-    assert!(!is_warned(resolved(&request("delivery", &[]))));
-    assert!(is_warned(of_parts(&[file("mine.yaml", "description: Mine\nextends: [eks, delivery]\n")])));
-    assert!(!is_warned(of_parts(&[file("mine.yaml", "description: Mine\nextends: delivery\n")])));
+    assert_eq!(families(resolved(&request("delivery", &[]))), [false, true]);
+    for (rest, has_farm) in [
+        ("extends: [eks, delivery]", true),
+        ("extends: delivery", false),
+        ("extends: [eks, delivery]\nvalues: {farm.enabled: false}", false),
+    ] {
+        let mine = file("mine.yaml", &format!("description: Mine\n{rest}\n"));
+        assert_eq!(families(of_parts(&[mine])), [has_farm, true], "{rest}");
+    }
 }
 
 #[test]

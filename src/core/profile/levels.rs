@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::ProfileSource;
 use super::own::COMPONENTS;
 use super::pack::{Pack, Part};
-use super::values::{Source, Values};
+use super::values::{Layers, Source};
 use crate::bundle::Bundle;
 use crate::document::{Document, kind_of, parse_mapping};
 use crate::fault::Fault;
@@ -171,24 +171,19 @@ impl Chain {
         Self { name: source.name().to_owned(), description, links, pack, chosen }
     }
 
-    /// Warns if one of several built-in profiles switches a family off, since a list reads as their sum.
-    pub(super) fn disabled_families(&self, bundle: &Bundle, values: &Values) -> Vec<Fault> {
+    /// A list of built-in profiles is their sum, so one of them does not switch off a family that the others have.
+    pub(super) fn restore_families(&self, layers: &mut Layers<'_>) {
         if self.chosen.len() < 2 {
-            return Vec::new();
+            return;
         }
-        let warning = |family: &str| {
-            let switch = format!("{family}.enabled");
-            let entry = values.entries.get(&switch).filter(|entry| entry.value == Value::Bool(false))?;
-            let Source::File { path, .. } = &entry.source else { return None };
-            let profile = self.chosen.iter().find(|name| place_of(name) == *path)?;
-            let message = format!(
-                "profile \"{profile}\" switches the family {family} off, whatever it is combined with: set \
-                 {switch}=true to keep the family, or {switch}=false to silence this warning"
-            );
-            Some(Fault::of("--profile", message))
-        };
         // Every family has an entry there.
-        bundle.brings.iter().filter_map(|&(family, _)| warning(family)).collect()
+        for switch in layers.bundle.brings.iter().map(|(family, _)| format!("{family}.enabled")) {
+            let Some(entry) = layers.values.entries.get_mut(&switch) else { continue };
+            let is_chosen = |path: &String| self.chosen.iter().any(|name| place_of(name) == *path);
+            if entry.value == false && matches!(&entry.source, Source::File { path, .. } if is_chosen(path)) {
+                (entry.value, entry.source) = (entry.spec.default.clone(), Source::Default);
+            }
+        }
     }
 
     /// A level that a profile gives replaces its base's.

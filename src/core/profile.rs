@@ -55,7 +55,7 @@ const REGISTRY: &str = "images.registry";
 /// The architecture of this executable, and so of its image.
 const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
-/// The component that holds the cluster's copy of a profile with own components or patch files.
+/// The component that holds the cluster's copy of a profile that is a file.
 pub const STORED_PROFILE: &str = "stored-profile";
 
 /// Where a profile comes from.
@@ -133,7 +133,11 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     let mut faults = Vec::new();
     let mut chain = Chain::read(bundle, &request.profile, &mut faults);
     let mut runlevels = chain.runlevels(bundle, &mut faults);
-    let mut additions = Additions { pack: chain.pack.take(), ..Additions::default() };
+    let plain_text = match &request.profile {
+        ProfileSource::File { text, .. } if chain.pack.is_none() => Some(text.clone()),
+        _ => None,
+    };
+    let mut additions = Additions { pack: chain.pack.take(), plain_text, ..Additions::default() };
     for link in &chain.links {
         additions.add(&link.place, &link.map, &link.document, &mut faults);
     }

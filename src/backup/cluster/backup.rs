@@ -65,9 +65,6 @@ pub struct BackupArgs {
     /// Stop after the first check for changes
     #[arg(long, hide = true, requires = "watch")]
     once: bool,
-    /// The path of the installed profile, if that profile is a file
-    #[arg(long, hide = true, value_name = "FILE", conflicts_with = "profile")]
-    profile_copy: Option<String>,
     /// Kill the process at this point of its work
     #[arg(long, hide = true, value_name = "N")]
     stop_at: Option<usize>,
@@ -165,10 +162,7 @@ impl Backup<'_> {
 
     fn render(&self, client: &Client, found: &Found) -> Result<Installation, Failure> {
         let settings = &found.record.run.settings;
-        let mut flags = self.args.installation.bundle();
-        if found.stored.is_none() && !self.global.platform.bundle()?.has_profiles(&settings.profile) {
-            flags.profile = flags.profile.or_else(|| self.args.profile_copy.clone());
-        }
+        let flags = self.args.installation.bundle();
         let mut installation = Installation::render(client, self.global, &flags, settings, found.stored.as_ref())?;
         installation.is_nightly = self.args.nightly;
         installation.is_saved_elsewhere = self.args.to.is_some();

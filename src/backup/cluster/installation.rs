@@ -172,7 +172,7 @@ pub(crate) struct Found {
     pub(crate) id: String,
     /// With all the defaults that it keeps.
     pub(crate) record: Record,
-    /// The cluster's copy of the profile, if that has own components or patch files.
+    /// The cluster's copy of the profile, if that is a file.
     pub(crate) stored: Option<StoredProfile>,
 }
 

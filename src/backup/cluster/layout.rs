@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, ensure};
 use bko_backup::{Archive, ArchiveWriter, Digest, Identity, Place};
 use bko_core::plan::Record;
-use bko_core::profile::pack::Pack;
 use bko_engine::cluster::stored_profile::StoredProfile;
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
@@ -178,11 +177,11 @@ impl Opened {
         })
     }
 
-    /// The archive's copy of the profile, if that has own components or patch files.
+    /// The archive's copy of the profile, if that was a file.
     pub(crate) fn stored_profile(&self) -> Result<Option<StoredProfile>> {
         let Some(record) = self.manifest.record.as_ref().filter(|_| self.archive.has(PROFILE)) else { return Ok(None) };
         let text = String::from_utf8_lossy(&self.archive.bytes(PROFILE)?).into_owned();
-        Ok(Pack::is_packed(&text).then(|| StoredProfile { name: record.run.settings.profile.clone(), text }))
+        Ok(Some(StoredProfile { name: record.run.settings.profile.clone(), text }))
     }
 
     pub(crate) fn created(&self) -> Timestamp {

@@ -25,6 +25,8 @@ pub(crate) struct Additions {
     pub(crate) customizations: Customizations,
     /// The files that the profiles name.
     pub(crate) pack: Option<Pack>,
+    /// The text of a profile that is a file and names no others.
+    pub(crate) plain_text: Option<String>,
     /// Patch files that do not exist. Only rendering reports them, because the cluster may have a copy.
     pub(crate) missing: Vec<Fault>,
 }

@@ -7,7 +7,6 @@ mod stored;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use bko_base::fault::Faults;
 use bko_core::bundle::Bundle;
@@ -217,9 +216,8 @@ impl BundleArgs {
             self.require_image(values)?;
         }
         let (mut rendered, copy) = manifest::render_with_copy(self.bundle(global)?, profile, values).map_err(usage)?;
-        match copy {
-            Some(text) => stored_profile::add_to(&mut rendered, &text)?,
-            None => copy_profile(&mut rendered)?,
+        if let Some(text) = copy {
+            stored_profile::add_to(&mut rendered, &text)?;
         }
         let built_in = rendered.built_in();
         global.platform.of(&built_in).try_for_each(|on| (on.family.validate)(&built_in)).map_err(usage)?;
@@ -292,14 +290,3 @@ fn usage_of(error: anyhow::Error) -> Failure {
 }
 
 const DEFAULT_PROFILE: &str = "default";
-
-/// No pod can read a profile's file. So a ConfigMap that is rendered with the key `profile.yaml` gets its text there.
-fn copy_profile(rendered: &mut Rendered) -> Result<(), Failure> {
-    const KEY: &str = "profile.yaml";
-    for map in rendered.objects.iter_mut().filter(|it| it.id.kind == "ConfigMap" && it.body["data"][KEY] == "") {
-        if let Some(text) = profile_text(&rendered.profile)? {
-            Arc::make_mut(&mut map.body)["data"][KEY] = text.into();
-        }
-    }
-    Ok(())
-}

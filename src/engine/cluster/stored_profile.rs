@@ -1,4 +1,4 @@
-//! The cluster's copy of a packed profile, for machines that lack its files. It has no data of Secrets.
+//! The cluster's copy of a profile that is a file, for machines that lack its files. It has no data of Secrets.
 //!
 //! In: the text to store. Out: ConfigMaps, and the text read back from them. IO: [`load`] reads the API server.
 //!
@@ -37,7 +37,7 @@ const MAX_PARTS: usize = 64;
 pub struct StoredProfile {
     /// The `--profile` that it was read from.
     pub name: String,
-    /// The packed profile.
+    /// The file's text, or the packed profile if it names other files.
     pub text: String,
 }
 

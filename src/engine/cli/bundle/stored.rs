@@ -73,7 +73,7 @@ impl BundleArgs {
     fn source_from_files(&self, name: &str) -> Result<(ProfileSource, Vec<Fault>), Failure> {
         let Some(stored) = self.stored.get() else { return Ok((profile_source(name)?, Vec::new())) };
         match profile_source(name)? {
-            ProfileSource::File { path, text } if Pack::is_packed(&text) => {
+            ProfileSource::File { path, text } if Pack::is_packed(&text) && Pack::is_packed(&stored.text) => {
                 let read = |text: &str| Pack::read(name, text).map_err(|fault| usage(Faults(vec![fault])));
                 let mut pack = read(&text)?;
                 let warning = |(profile, path): (String, String)| {
@@ -107,7 +107,8 @@ fn relative_path_warnings(name: &str, source: &ProfileSource, installed: Option<
 /// Whether installing this profile would store the same copy. The data of Secrets is in no copy, and does not count.
 fn equals_copy(source: &ProfileSource, copy: &StoredProfile) -> bool {
     let ProfileSource::File { path, text } = source else { return false };
-    Pack::read(path, text).is_ok_and(|pack| pack.storable_text().is_ok_and(|text| text == copy.text))
+    *text == copy.text
+        || Pack::read(path, text).is_ok_and(|pack| pack.storable_text().is_ok_and(|text| text == copy.text))
 }
 
 #[cfg(test)]

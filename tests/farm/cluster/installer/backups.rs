@@ -227,18 +227,20 @@ pub(crate) async fn a_lost_cluster_comes_back_from_the_bucket_and_the_key(cluste
     end(site).await
 }
 
-/// The Job's pod has the ConfigMap as a file, and nothing of the machine that has installed.
+/// The Job's pod has nothing of the machine that has installed.
 async fn the_job_gets_a_profile_that_is_a_file(site: &Site) -> anyhow::Result<()> {
     let (farm, home, text) = (&site.farm, site.home.path(), "description: Ours\nextends: dev");
     std::fs::write(home.join("ours.yaml"), text)?;
     let mut init = bko_install();
     init.args(["cluster", "init", "--image", IMAGE]).args(farm.sets()).arg("--profile").arg(home.join("ours.yaml"));
     Run::of(init.env("KUBECONFIG", farm.cluster.kubeconfig()).kill_on_drop(true).output()).await?.expect(0);
-    let mount = r"rm ours.yaml
-        kubectl -n $OPERATOR get configmap bko-backup-profile -o 'jsonpath={.data.profile\.yaml}' >mounted.yaml
-        kubectl -n $OPERATOR create token bko-backup";
+    let mount = "rm ours.yaml; kubectl -n $OPERATOR create token bko-backup";
     kubeconfig_with_token(&farm.cluster, &site.sh(mount).await?, &home.join("job"))?;
-    site.bko("backup --nightly --kubeconfig job --profile-copy mounted.yaml --to own.tar.zst.age").await?.expect(0);
+    site.bko("backup --nightly --kubeconfig job --to own.tar.zst.age").await?.expect(0);
+    let mut plan = bko_install();
+    plan.args(["cluster", "plan", "--image", IMAGE]).args(farm.sets());
+    let plan = Run::of(plan.env("KUBECONFIG", farm.cluster.kubeconfig()).kill_on_drop(true).output()).await?.expect(0);
+    assert!(plan.err.contains("the cluster's copy of the whole profile is used"), "{}", plan.err);
     let held = "age -d -i key.txt own.tar.zst.age | tar --zstd -xOf - profile.yaml | tee ours.yaml";
     assert_eq!(site.sh(held).await?, text);
 
@@ -251,7 +253,7 @@ async fn the_job_gets_a_profile_that_is_a_file(site: &Site) -> anyhow::Result<()
     };
     init("dev,ours.yaml,more.yaml").await?.expect(0);
     site.sh(&format!("mv more.yaml away; cp ours.yaml kept; {mount}; mv kept ours.yaml")).await?;
-    site.bko("backup --nightly --kubeconfig job --profile-copy mounted.yaml --to all.tar.zst.age").await?.expect(0);
+    site.bko("backup --nightly --kubeconfig job --to all.tar.zst.age").await?.expect(0);
     site.sh("age -d -i key.txt all.tar.zst.age | tar --zstd -xOf - profile.yaml >all.yaml; mv away more.yaml").await?;
     init("all.yaml").await?.expect(0);
     let history =

@@ -83,7 +83,7 @@ pub(crate) async fn an_own_component_is_installed_changed_and_pruned_without_its
     run_in(&farm, home, "init --confirm-prune").await?.expect(0);
     assert!(maps.get_opt("shop").await?.is_none());
     let inventory = farm.record().await?.context("no record")?["inventory"].to_string();
-    assert!(!inventory.contains("Widget") && !inventory.contains("stored-profile"), "{inventory}");
+    assert!(!inventory.contains("Widget") && inventory.contains("stored-profile"), "{inventory}");
     Ok(())
 }
 

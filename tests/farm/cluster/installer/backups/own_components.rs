@@ -17,12 +17,12 @@ pub(crate) async fn an_own_component_is_restored_without_its_folder(cluster: Arc
     init.args(["cluster", "init", "--image", IMAGE, "--profile", "mine.yaml"]).args(farm.sets()).current_dir(home);
     Run::of(init.env("KUBECONFIG", farm.cluster.kubeconfig()).kill_on_drop(true).output()).await?.expect(0);
 
-    // An operator changes the Secret. The nightly Job has only its own rights, and an empty file as its profile.
-    let prepare = r#"rm mine.yaml shop.yaml; touch mounted.yaml
+    // An operator changes the Secret. The nightly Job has only its own rights.
+    let prepare = r#"rm mine.yaml shop.yaml
         kubectl -n $GUEST patch secret shop -p '{"stringData": {"password": "rotated", "added": "later"}}' >/dev/null
         kubectl -n $OPERATOR create token bko-backup"#;
     kubeconfig_with_token(&farm.cluster, &site.sh(prepare).await?, &home.join("job"))?;
-    site.bko("backup --nightly --kubeconfig job --profile-copy mounted.yaml").await?.expect(0);
+    site.bko("backup --nightly --kubeconfig job").await?.expect(0);
 
     site.lose().await?;
     let drill = format!("{} --drill --dry-run", Site::restore());

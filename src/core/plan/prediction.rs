@@ -107,6 +107,12 @@ impl<'a> Observed<'a> {
         }
     }
 
+    /// Whether somebody has written the object between its reading and the dry run, whose result then has that write.
+    pub fn is_outdated(&self) -> bool {
+        let version = |object: &Value| object["metadata"]["resourceVersion"].clone();
+        matches!(&self.applied, Some(Applied::Accepted(predicted)) if version(predicted) != version(self.live))
+    }
+
     fn becomes(&self, predicted: Value) -> Step {
         Step::Done(Observation::Present { live: self.live.clone(), predicted, apply_options: self.apply_options() })
     }
@@ -150,8 +156,12 @@ pub fn decide(observed: &Observed<'_>) -> Step {
             return Step::ExamineDefinition;
         }
     }
-    let Some(applied) = &observed.applied else { return Step::DryRunApply };
     let apply_options = observed.apply_options();
+    let Some(applied) = &observed.applied else {
+        let is_as_installed =
+            consent.look && apply_options.predecessors.is_empty() && is_noop_apply(live, &object.body);
+        return if is_as_installed { observed.becomes(live.clone()) } else { Step::DryRunApply };
+    };
     match applied {
         Applied::AwaitsMigration => migrated(observed),
         Applied::Accepted(_) if !apply_options.storage_migrations.is_empty() => migrated(observed),
@@ -244,6 +254,30 @@ mod tests {
         ] {
             let decided = decide(&Observed::new(&object(kind), live, consent, Loss::None));
             assert!(decided == step, "{kind} {live} {consent:?}");
+        }
+    }
+
+    #[test]
+    fn a_look_needs_no_dry_run_of_an_object_that_is_as_installed() {
+        let object = Object { body: json!({"data": {"a": "1"}}).into(), ..object("ConfigMap") };
+        let fields = json!({"f:data": {"f:a": {}}});
+        let ours = json!({"manager": crate::names::INSTALLER_MANAGER, "operation": "Apply", "fieldsV1": fields});
+        let step = |value: &str| {
+            let live = json!({"metadata": {"managedFields": [ours]}, "data": {"a": value, "measured": "7"}});
+            decide(&Observed::new(&object, &live, LOOK, Loss::None))
+        };
+        assert!(matches!(step("1"), Step::Done(Observation::Present { live, predicted, .. }) if live == predicted));
+        assert!(step("2") == Step::DryRunApply);
+    }
+
+    #[test]
+    fn a_dry_run_of_a_later_version_of_the_object_is_outdated() {
+        let (object, version) = (object("ConfigMap"), |it: &str| json!({"metadata": {"resourceVersion": it}}));
+        let live = version("7");
+        for (answered, is_outdated) in [("7", false), ("8", true)] {
+            let applied = Some(Applied::Accepted(version(answered)));
+            let observed = Observed { applied, ..Observed::new(&object, &live, LOOK, Loss::None) };
+            assert_eq!(observed.is_outdated(), is_outdated);
         }
     }
 

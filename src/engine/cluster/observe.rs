@@ -18,6 +18,9 @@ use super::applied::Mode;
 use super::list::{self, Group};
 use super::{Cluster, RequestError, definition};
 
+/// How often an object that keeps changing is read again.
+const MAX_REREADS: u32 = 3;
+
 /// Observes every desired object, and resolves conflicts as policies and
 /// consent have it. An object that passed a dry run, and still does not exist,
 /// gets no second one.
@@ -261,23 +264,41 @@ async fn dry_run_create(cluster: &Cluster, object: &Object) -> Result<(), Reques
     }
 }
 
-/// Makes the dry runs that [`prediction::decide`] asks for until it has a verdict.
+/// Predicts the apply, and starts again if somebody writes the object meanwhile, since that would look like our change.
 async fn predict(
     cluster: &Cluster,
     bundle: &Bundle<'_>,
     object: &Object,
-    live: Value,
+    mut live: Value,
 ) -> Result<Observation, RequestError> {
+    let mut rereads = 0;
+    loop {
+        let (observation, is_outdated) = dry_run(cluster, bundle, object, &live).await?;
+        if !is_outdated || rereads == MAX_REREADS {
+            return Ok(observation);
+        }
+        let Some(current) = cluster.get(&object.id).await? else { return Ok(Observation::Absent) };
+        (live, rereads) = (current, rereads + 1);
+    }
+}
+
+/// Makes the dry runs that [`prediction::decide`] asks for until it has a verdict. Also says whether `live` is outdated.
+async fn dry_run(
+    cluster: &Cluster,
+    bundle: &Bundle<'_>,
+    object: &Object,
+    live: &Value,
+) -> Result<(Observation, bool), RequestError> {
     let boxed = || Box::new(object.id.clone());
     let recreate = bundle.policies.get(&object.component).map(|policy| policy.recreate).unwrap_or_default();
-    let mut observed = Observed::new(object, &live, bundle.consent, recreate);
+    let mut observed = Observed::new(object, live, bundle.consent, recreate);
     loop {
         match prediction::decide(&observed) {
             Step::ExamineDefinition => {
-                observed.storage_migrations = Some(definition::examine(cluster, object, &live, bundle.consent).await?)
+                observed.storage_migrations = Some(definition::examine(cluster, object, live, bundle.consent).await?)
             }
             Step::DryRunApply => {
-                let answer = apply_as_allowed(cluster, bundle, object, &live, &mut observed.resolution).await;
+                let answer = apply_as_allowed(cluster, bundle, object, live, &mut observed.resolution).await;
                 observed.applied = Some(applied(answer, &observed)?);
             }
             Step::DryRunUpdate(body) => {
@@ -287,7 +308,7 @@ async fn predict(
             Step::Tracked(owner) => return Err(RequestError::Tracked { object: boxed(), owner }),
             Step::Inherited(release) => return Err(RequestError::Inherited { object: boxed(), release }),
             Step::Immutable { why, loss } => return Err(RequestError::Immutable { object: boxed(), why, loss }),
-            Step::Done(observation) => return Ok(observation),
+            Step::Done(observation) => return Ok((observation, observed.is_outdated())),
         }
     }
 }

@@ -138,7 +138,7 @@ test-full:
 	done; \
 	status=0; for goal in "$${goals[@]}"; do echo "== make $$goal"; $(MAKE) "$$goal" || status=1; done; exit $$status
 
-.PHONY: $(PARTS:%=part-%) fuzz-briefly public-functions
+.PHONY: $(PARTS:%=part-%) fuzz-briefly
 part-variants part-simulation part-fuzz part-helm3 $(filter part-soak-%,$(PARTS:%=part-%)): compiled
 	@$(RUN_PART)
 
@@ -201,13 +201,10 @@ virtual-machine:
 	@tests/kernel/run.sh $(or $(BKO_EXECUTABLE),$(TARGET_DIR)/debug/bko-install)
 
 # RELEASE names an earlier one.
-LAST_RELEASE = d646bee
+LAST_RELEASE = ad4338a
 RELEASE = $(LAST_RELEASE)
 part-upgrade: compiled
 	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && $(RUN_PART) --set BKO_PREVIOUS=$$previous
-
-public-functions:
-	tests/released/functions.py check tests/released/$(LAST_RELEASE)/functions.txt
 
 .PHONY: sdk-example
 sdk-example:

@@ -107,10 +107,10 @@ fn an_upgrade_deletes_no_history_without_consent() {
 fn the_installation_of_the_last_release_gets_the_objects_of_a_new_one() {
     let maps: Vec<Value> = crate::released::recorded(crate::released::LAST, "record.json");
     let text = maps.iter().find_map(|map| map["data"]["record.json"].as_str()).unwrap();
-    let Settings { profile, overrides, defaults, .. } = serde_json::from_str(text).unwrap();
+    let Settings { overrides, defaults, .. } = serde_json::from_str(text).unwrap();
     let bundle = PLATFORM.bundle().unwrap();
     let install = |defaults: BTreeMap<String, Value>| {
-        let request = Request { defaults, recorded: overrides.clone(), ..Request::named(&profile, "i:1") };
+        let request = Request { defaults, recorded: overrides.clone(), ..Request::named("apps", "i:1") };
         let (profile, values) = profile::resolve(bundle, &request).unwrap();
         (manifest::render(bundle, &profile, &values).unwrap().objects, values)
     };

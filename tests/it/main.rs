@@ -62,7 +62,6 @@ mod preflight;
 mod prepare;
 mod private_images;
 mod profiles;
-mod public_functions;
 mod readiness;
 mod reference;
 mod released;

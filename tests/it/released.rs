@@ -1,4 +1,4 @@
-//! The objects and the history of builds that releases have stored are read today without a loss.
+//! The objects, the history of builds and the bundles that releases have stored are read today without a loss.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +17,8 @@ use serde_json::Value;
 const CONSOLE: &str = "58f59f6";
 /// The first release with connections and rehearsals.
 const REHEARSALS: &str = "d646bee";
+/// The last release, which is the first with MariaDB and bundles.
+pub(crate) const LAST: &str = "ad4338a";
 
 fn through<K: DeserializeOwned + Serialize>(object: &Value) -> Value {
     serde_json::to_value(serde_json::from_value::<K>(object.clone()).unwrap()).unwrap()
@@ -43,6 +45,7 @@ fn read_whole(objects: &[Value]) -> Vec<&str> {
             "Build" => through::<apps::Build>(object),
             "BuildProject" => through::<BuildProject>(object),
             "Cell" => through::<delivery::Cell>(object),
+            "MariaDB" => through::<apps::MariaDb>(object),
             "PackageDeployment" => through::<delivery::PackageDeployment>(object),
             "Postgres" => through::<apps::Postgres>(object),
             "Redis" => through::<apps::Redis>(object),
@@ -58,7 +61,7 @@ fn read_whole(objects: &[Value]) -> Vec<&str> {
     Vec::from_iter(kinds)
 }
 
-fn recorded<T: DeserializeOwned>(release: &str, file: &str) -> T {
+pub(crate) fn recorded<T: DeserializeOwned>(release: &str, file: &str) -> T {
     serde_json::from_slice(&std::fs::read(format!("tests/released/{release}/{file}")).unwrap()).unwrap()
 }
 
@@ -68,14 +71,23 @@ fn every_stored_object_is_read_whole() {
     let addons = Vec::from_iter(BTreeSet::from_iter(families.into_iter().chain(["Postgres", "Redis"])));
     let all = Vec::from_iter(BTreeSet::from_iter(addons.iter().copied().chain(["Rehearsal"])));
     let kinds = [("0a08b29", &["BuildProject"][..]), ("6ca6f3f", &families), (CONSOLE, &addons), (REHEARSALS, &all)];
-    for (release, want) in kinds {
+    let last = Vec::from_iter(BTreeSet::from_iter(all.iter().copied().chain(["MariaDB"])));
+    for (release, want) in kinds.into_iter().chain([(LAST, &last[..])]) {
         assert_eq!(read_whole(&recorded::<Vec<Value>>(release, "objects.json")), want, "{release}");
     }
 }
 
+#[test]
+fn the_bundle_of_a_release_is_verified() {
+    let mut verify = std::process::Command::new(crate::executable());
+    let output =
+        verify.args(["bundle", "verify", &format!("tests/released/{LAST}/bundle.tar"), "--json"]).output().unwrap();
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains("/tiny:1"), "{output:?}");
+}
+
 #[tokio::test]
 async fn the_history_of_builds_answers_as_it_did() {
-    for release in [CONSOLE, REHEARSALS] {
+    for release in [CONSOLE, REHEARSALS, LAST] {
         history_answers_as_recorded(release).await;
     }
 }

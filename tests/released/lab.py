@@ -13,12 +13,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
 
-from fields import Json
+from json_lines import Json
 
 T = TypeVar("T")
 Word = str | Path
-# Reads a file of the repository, as a release had it or as it is now.
-Page = Callable[[str], str]
 
 HERE = Path(__file__).resolve().parent
 # Below /var/lib, which is empty here. The state folder is the default one of root.

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import lab
-from fields import Json
+from json_lines import Json
 
 # Larger files of a registry are layers with BusyBox.
 SMALL = 16 * 1024
@@ -106,6 +106,8 @@ def data(folder: Path, location: Path) -> None:
     pack(folder / "postgres.tar.xz", volume("app-notes", "postgres-db"), lambda _: True)
     if Path("workflows.yaml").exists():
         workflows(folder)
+    if Path("stacks.yaml").exists():
+        stacks(folder)
 
 
 def workflows(folder: Path) -> None:
@@ -115,6 +117,16 @@ def workflows(folder: Path) -> None:
     write(folder / "notifier.json", {it["kind"]: it for it in state})
     digest = lab.kubectl("get", "apps.shpyrd.io", "-n", "app-notes", "notes")["spec"]["source"]["blob"]["sha256"]
     shutil.copyfile(next(volume("bko-apps").rglob(f"{digest}*")), folder / "pushed.packs")
+
+
+def stacks(folder: Path) -> None:
+    """The location, the objects and the record already hold the dumps, the stack, the saves and the own component."""
+    shutil.copyfile("totp-key", folder / "console/totp-key")
+    shutil.copyfile("bundle.tar", folder / "bundle.tar")
+    write(folder / "stack-keys.json", secret("app-shop", "bko-backups"))
+    pack(folder / "export.tar.gz", Path("export"), lambda _: True)
+    pack(folder / "mariadb.tar.xz", volume("app-shop", "mariadb-db"), lambda _: True)
+    pack(folder / "logs.tar.gz", volume("bko-apps", "logs"), lambda _: True)
 
 
 def main(verb: str = "", name: str = "", *more: str) -> None:

@@ -121,7 +121,7 @@ fn halves(target: &'static str, serial: &'static str) -> [Vec<Tier>; 2] {
 fn one_host() -> [Tier; 2] {
     let local = Tier { arguments: vec!["--skip=released::"], ..tier("local") };
     let released = Tier { name: "released", environment: vec![("BKO_ONLY", "released::")], ..tier("local") };
-    [local, released.with(&[EXECUTABLE, "docs", "tests/delivery/released"])]
+    [local, released.with(&[EXECUTABLE, "tests/delivery/released"])]
 }
 
 /// `make test`.

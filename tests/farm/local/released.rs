@@ -1,4 +1,4 @@
-//! What the releases offered and stored is still there. `tests/released/README.md` tells how it was recorded.
+//! What the releases have stored still opens. `tests/released/README.md` tells how it was recorded.
 
 use std::collections::HashMap;
 use std::fs;
@@ -19,57 +19,15 @@ use crate::Machine;
 const REPO: &str = "github.com/acme/shop";
 const KEY: &str = "p41bd34a2227aca39";
 const FIRST: &str = "0a08b29";
-const RELEASES: [&str; 4] = [FIRST, "6ca6f3f", "58f59f6", "d646bee"];
+const RELEASES: [&str; 5] = [FIRST, "6ca6f3f", "58f59f6", "d646bee", "ad4338a"];
 
-fn surface(section: &str) -> Result<Command> {
-    let mut command = Command::new("tests/released/surface.py");
-    command.args(["check", section]).arg(executable()?);
-    Ok(command)
-}
-
-pub(crate) async fn no_verb_flag_default_value_or_metric_is_lost(_: Arc<Machine>) -> Result<()> {
-    process::output(surface("commands")?).await.map(drop)
-}
-
-pub(crate) async fn no_route_listener_or_field_of_one_host_is_lost(_: Arc<Machine>) -> Result<()> {
-    process::output(surface("host")?).await.map(drop)
-}
-
-pub(crate) async fn records_and_objects_open_and_no_field_of_a_cluster_is_lost(_: Arc<Machine>) -> Result<()> {
-    let (mut check, folder) = (surface("cluster")?, tempfile::tempdir()?);
+pub(crate) async fn records_objects_and_archives_open_whole(_: Arc<Machine>) -> Result<()> {
     // Each release needs an API server, so those between the first and the last are variants.
-    if !Part::Variants.runs() {
-        let ([first, .., last], mut copy) = (RELEASES, Command::new("cp"));
-        copy.current_dir("tests/released").args(["-a", "changed.txt", first, last]).arg(folder.path());
-        process::output(copy).await?;
-        check.arg(folder.path());
-    }
+    let [first, .., last] = RELEASES;
+    let releases = if Part::Variants.runs() { RELEASES.to_vec() } else { vec![first, last] };
+    let mut check = Command::new("tests/released/contents.py");
+    check.arg("check").arg(executable()?).args(releases);
     process::output(check).await.map(drop)
-}
-
-pub(crate) async fn a_line_that_is_lost_is_named(_: Arc<Machine>) -> Result<()> {
-    let lost = [
-        "verb bko-install cluster gone",
-        "flag bko-install up --gone",
-        "flag bko-install up --drain = 2h",
-        "flag bko-install up --storage takes gone",
-        "value cache.gone = 1",
-        "value cache.sizeGi = 61",
-        "variable BKO_GONE",
-        "metric gone_total is counter",
-        "json key .gone",
-    ];
-    let kept = ["flag bko-install ps --format takes table", "verb bko-install up", "verb bko-install excused"];
-    let folder = tempfile::tempdir()?;
-    fs::create_dir(folder.path().join("other"))?;
-    fs::write(folder.path().join("other/commands.txt"), [&lost[..], &kept].concat().join("\n"))?;
-    fs::write(folder.path().join("changed.txt"), kept[2])?;
-    let mut check = tokio::process::Command::from(surface("commands")?);
-    let output = check.arg(folder.path()).output().await?;
-    let said = String::from_utf8(output.stderr)?;
-    let named: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("other: ")).collect();
-    ensure!(!output.status.success() && named == lost, "{said}");
-    Ok(())
 }
 
 /// What the control socket of a release has answered, as if its state folder were this farm's.

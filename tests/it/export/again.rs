@@ -39,6 +39,22 @@ fn assert_same_as_fresh(dir: &Path, flags: &str) {
 }
 
 #[test]
+fn the_export_of_a_release_is_remembered_and_its_edits_are_guarded() {
+    let dir = tempfile::tempdir().unwrap();
+    let packed = std::fs::File::open(format!("tests/released/{}/export.tar.gz", crate::released::LAST)).unwrap();
+    tar::Archive::new(flate2::read::GzDecoder::new(packed)).unpack(&dir).unwrap();
+    let server = dir.path().join("rc3/server.yaml");
+    let original = std::fs::read_to_string(&server).unwrap();
+    std::fs::write(&server, original.replace("replicas: 4", "replicas: 6")).unwrap();
+    assert!(export(5, dir.path(), &format!("--image={IMAGE}")).contains("--overwrite-edits"));
+
+    std::fs::write(&server, original).unwrap();
+    let said = export(0, dir.path(), &format!("--image={IMAGE}"));
+    assert!(said.contains("this export applies the safe default identity.dataPath=project"), "{said}");
+    assert_same_as_fresh(dir.path(), "--profile=dev --format=kustomize --set=server.replicas=4");
+}
+
+#[test]
 fn the_profile_the_values_and_the_format_are_remembered() {
     for format in formats() {
         let dir = tempfile::tempdir().unwrap();

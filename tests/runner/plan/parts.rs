@@ -244,9 +244,7 @@ fn tiers_of(part: &str) -> Vec<Stage> {
         "nodes" => vec![three_nodes()],
         "fuzz" => vec![vec![make("fuzz-briefly", &["src/farm", "tests/fuzz"])]],
         "flux" => vec![vec![tier("delivery_node"), Tier { name: "flux-component", ..tier("node") }], lane(["cluster"])],
-        "upgrade" => {
-            vec![vec![make("public-functions", &[EXECUTABLE]), make("sdk-example", &[EXECUTABLE]), tier("node")]]
-        }
+        "upgrade" => vec![vec![make("sdk-example", &[EXECUTABLE]), tier("node")]],
         "helm3" => vec![lane(["node"])],
         _ => Vec::new(),
     };

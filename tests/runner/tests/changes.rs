@@ -59,7 +59,7 @@ fn shared_code_and_what_nobody_claims_run_every_tier() {
 #[test]
 fn a_page_or_a_test_runs_only_the_tiers_that_read_it() {
     let tree = tree();
-    assert_eq!(run_by(&tree, "docs/apps/start.md"), ["apps_node", "released"].into());
+    assert_eq!(run_by(&tree, "docs/apps/start.md"), ["apps_node"].into());
     assert_eq!(run_by(&tree, "tests/apps/registry/main.rs"), ["apps_registry"].into());
     assert_eq!(run_by(&tree, "README.md"), [].into());
 }

@@ -2,6 +2,7 @@
 //! `releases.sh` has the commands.
 
 mod data;
+mod stacks;
 mod workflows;
 
 use std::os::unix::fs::symlink;
@@ -17,6 +18,7 @@ use bko_testkit::held::Held;
 use bko_testkit::{Node, eventually, process};
 
 use self::data::Data;
+use self::stacks::Stacks;
 use self::workflows::Workflows;
 
 const HOME: &str = "/run/bko/upgrade";
@@ -47,6 +49,11 @@ async fn story(user: &User) -> Result<()> {
     let data = if has_console { Some(Data::prepare(user).await?) } else { None };
     let has_workflows = user.step(&["has_workflows"]).await.is_ok();
     let workflows = if has_workflows { Some(Workflows::prepare(user).await?) } else { None };
+    let has_stacks = user.step(&["has_stacks"]).await.is_ok();
+    let stacks = match &data {
+        Some(data) if has_stacks => Some(Stacks::prepare(user, data).await?),
+        _ => None,
+    };
     let install = ["install", registry.reference()];
     match &data {
         Some(data) => tokio::try_join!(user.step(&install), data.assign_address()).map(drop)?,
@@ -60,7 +67,13 @@ async fn story(user: &User) -> Result<()> {
             Box::pin(workflows.store()).await?;
             data.log_is_stored().await?;
         }
+        if let Some(stacks) = &stacks {
+            Box::pin(stacks.store()).await?;
+        }
         user.sh("earlier cluster backup").await?;
+    }
+    if let Some(stacks) = &stacks {
+        stacks.save_a_change().await?;
     }
     if let Ok(folder) = std::env::var("BKO_RECORD_TO") {
         user.step(&["record", &folder]).await?;
@@ -106,6 +119,9 @@ async fn story(user: &User) -> Result<()> {
     }
     if let Some(workflows) = &workflows {
         Box::pin(workflows.continue_after_upgrade()).await?;
+    }
+    if let Some(stacks) = &stacks {
+        Box::pin(stacks.continue_after_upgrade()).await?;
     }
     // The app's second release has fields that the schema of an early release cannot hold.
     let lost_field = match (has_families, has_console, has_workflows) {

@@ -7,6 +7,7 @@ export DK_REGISTRY=$HUB/data DK_PLAIN_HTTP=$HUB
 has_families() { earlier profile show apps >/dev/null 2>&1; }
 has_console() { earlier login --help >/dev/null 2>&1; }
 has_workflows() { earlier app connect --help >/dev/null 2>&1; }
+has_stacks() { earlier app mariadb create --help >/dev/null 2>&1; }
 address() { kubectl -n "$1" get service "$2" -o 'jsonpath={.spec.clusterIP}'; }
 
 install() {
@@ -28,6 +29,7 @@ END
     if has_families; then flags=(--profile apps --values families.yaml); fi
     if has_console; then flags+=(--values data.yaml); fi
     if has_workflows; then flags+=(--values workflows.yaml); fi
+    if has_stacks; then flags=(--profile 'apps,./mine.yaml' "${flags[@]:2}" --values stacks.yaml); fi
     earlier cluster init --timeout 5m --values farm.yaml "${flags[@]}"
     earlier credentials >farm.env
     address buildkit-operator buildkit-operator-gateway >gateway

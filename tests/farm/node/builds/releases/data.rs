@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
-use bko_testkit::browser::Browser;
+use bko_testkit::browser::{Browser, Page};
 use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
 use bko_testkit::{ADDRESS, eventually, https, load_balancer, sign_in};
 
@@ -13,7 +13,7 @@ const SCRIPT: &str = "tests/farm/node/builds/releases/data.sh";
 const CONSOLE: &str = "shpyrd.apps.example.test";
 const APP: &str = "hello.apps.example.test";
 const EMAIL: &str = "ada@example.org";
-const PASSWORD: &str = "recorded-password-7Tq";
+pub(super) const PASSWORD: &str = "recorded-password-7Tq";
 
 /// The surroundings of such a release.
 pub(super) struct Data<'a> {
@@ -48,18 +48,24 @@ impl<'a> Data<'a> {
     async fn people(&self) -> Result<()> {
         eventually("the console answers", async || self.step(&["console"]).await).await?;
         self.step(&["owner", EMAIL, PASSWORD]).await?;
-        let browser = self.signed_in().await?;
-        let login = self.user.command(&[&User::script(SCRIPT)?, "login"])?;
-        let (has_succeeded, printed) = sign_in::login(login.into(), &browser, "approve").await?;
-        ensure!(has_succeeded, "{printed}");
+        self.log_in(EMAIL, "person").await?;
         self.step(&["team"]).await.map(drop)
     }
 
-    async fn signed_in(&self) -> Result<Browser> {
+    /// Runs `bko-install login`, which saves the sign-in in this folder.
+    pub(super) async fn log_in(&self, email: &str, folder: &str) -> Result<()> {
+        let (browser, _) = self.enter_password(email).await?;
+        let login = self.user.command(&[&User::script(SCRIPT)?, "login", folder])?;
+        let (has_succeeded, printed) = sign_in::login(login.into(), &browser, "approve").await?;
+        ensure!(has_succeeded, "{printed}");
+        Ok(())
+    }
+
+    pub(super) async fn enter_password(&self, email: &str) -> Result<(Browser, Page)> {
         let balancer = SocketAddr::new(load_balancer::ADDRESS.parse()?, 0);
         let browser = Browser::new(https::client(&self.user.sh("cat ca.pem").await?, balancer)?.build()?);
-        sign_in::by_password(&browser, &format!("https://{CONSOLE}/auth/signin"), EMAIL, PASSWORD).await?.is(200)?;
-        Ok(browser)
+        let page = sign_in::by_password(&browser, &format!("https://{CONSOLE}/auth/signin"), email, PASSWORD).await?;
+        Ok((browser, page.is(200)?))
     }
 
     /// Waits until the location has the write-ahead log of all earlier commits.
@@ -86,7 +92,7 @@ impl<'a> Data<'a> {
     /// With the servers and the commands of `executable`. An add-on whose image has changed starts again.
     pub(super) async fn is_whole(&self, executable: &str) -> Result<()> {
         eventually("people and add-ons are there", async || self.step(&["is_whole", executable]).await).await?;
-        self.signed_in().await?;
+        self.enter_password(EMAIL).await?;
         let page = async || self.step(&["page", APP]).await;
         eventually("the app answers behind the edge", page).await.map(drop)
     }

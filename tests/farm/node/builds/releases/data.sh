@@ -38,7 +38,7 @@ console() {
 }
 
 owner() { echo "$2" | with_token admin-token earlier people add "$1" --name Ada --role owner --password; }
-login() { signed_in earlier login "$url" --ca-file ca.pem; }
+login() { env -u KUBECONFIG "XDG_CONFIG_HOME=$HOME/$1" earlier login "$url" --ca-file ca.pem; }
 
 team() {
     signed_in earlier teams create operations ada@example.org

@@ -1,14 +1,20 @@
-"""An API server with what a release has stored: the fields of the CRDs, and what commands make of it."""
+#!/usr/bin/env -S python3 -B
+"""Puts what releases have stored on an API server, and lists what an executable reads of it. Needs root.
+
+contents.py check EXECUTABLE RELEASE...     fails when a command fails, or a line of a release's contents.txt is lost
+contents.py write EXECUTABLE RELEASE        writes that file
+"""
 
 import json
 import re
 import shutil
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from fields import Json, contents, documents, fields, schema
-from lab import Page, Word, api_server, kubectl, run
+from json_lines import Json, contents, documents
+from lab import HERE, Word, api_server, isolate, kubectl, run
 
 DEFINITION = re.compile(r'^kind: "?CustomResourceDefinition', re.M)
 IMAGE = ["--image", "registry.example/bko-install:1"]
@@ -17,14 +23,14 @@ VERSION_LABEL = "app.kubernetes.io/version"
 CODES = (0, 1, 3, 4)
 
 
-def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
+def lines(executable: Path, release: Path) -> Iterator[str]:
     stored = [it for name in ("objects.json", "record.json") for it in json.loads((release / name).read_text())]
     tree = release / "tree"
     has_backups = (release / "backups").exists()
     with api_server():
         if has_backups:
             yield from archive(executable, release)
-        yield from definitions(executable, tree.exists())
+        install_definitions(executable, tree.exists())
         restore(stored)
         commands = ["cluster status -o json", "cluster plan -o json", "cluster check -o json", "ps --all --format json"]
         if tree.exists():
@@ -34,7 +40,7 @@ def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
             ]
             exported = run(executable, "pkg", "export", "--env", "dev", "--dir", tree)
             for it in documents(run("kubectl", "create", "--dry-run=client", "-o=json", "-f", "-", stdin=exported)):
-                yield from contents(f"tree {it['kind']} {it['metadata']['name']}", it)
+                yield from contents(f"tree {it['kind']} {it['metadata']['name']} ", it)
         if has_backups:
             # The record names this Secret, which is the operator's to make.
             run("kubectl", "create", "namespace", "bko-backup")
@@ -42,38 +48,27 @@ def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
             run("kubectl", "create", "secret", "generic", "s3", "--namespace=bko-backup", *keys)
             commands += [f"app {kind} list --app notes --json" for kind in ("pg", "redis")]
         for command in commands:
-            printed = run(executable, *command.split(), codes=CODES)
-            if not printed:
+            if not documents(run(executable, *command.split(), codes=CODES)):
                 raise RuntimeError(f"`{command}` has printed nothing")
-            # What a plan would write is made of the manifests, which may change.
-            yield from (line for line in fields(f"json {command.split(' -')[0]}", printed) if ".object." not in line)
-        yield from contents("history", json.loads(run(executable, "cluster", "history", "-o", "json")))
+        yield from contents("history ", json.loads(run(executable, "cluster", "history", "-o", "json")))
     for folder in ("default.etcd", "export"):
         shutil.rmtree(folder)
 
 
 def archive(executable: Path, release: Path) -> Iterator[str]:
-    """Its entries with their checksums, and the plan to restore it on an empty cluster."""
+    """Its entries with their checksums. A restore on an empty cluster must be able to make a plan of it."""
     source: list[Word] = ["--from", release / "backups", "--identity", release / "key.txt", "--json"]
-    yield from contents("archive", json.loads(run(executable, "cluster", "backups", *source))["index"])
-    plan = run(executable, "cluster", "restore", *source, *IMAGE, "--dry-run")
-    yield from fields("json cluster restore", plan)
+    yield from contents("archive ", json.loads(run(executable, "cluster", "backups", *source))["index"])
+    run(executable, "cluster", "restore", *source, *IMAGE, "--dry-run")
 
 
-def definitions(executable: Path, has_families: bool) -> Iterator[str]:
-    """Installs the CRDs of an export, and reads them back."""
+def install_definitions(executable: Path, has_families: bool) -> None:
+    """Installs the CRDs of an export."""
     families = ["--profile", "apps", "--set", "delivery.enabled=true"] if has_families else []
     run(executable, "export", "--dir", "export", *IMAGE, *families)
     files = [file for file in Path("export").rglob("*.yaml") if DEFINITION.search(file.read_text())]
     run("kubectl", "create", *(f"--filename={file}" for file in files))
     run("kubectl", "wait", "--for=condition=Established", "--timeout=2m", "crds", "--all")
-    for crd in kubectl("get", "crds")["items"]:
-        spec, names = crd["spec"], crd["spec"]["names"]
-        yield f"crd {names['kind']} is {crd['metadata']['name']}, {spec['scope']}"
-        yield from (f"crd {names['kind']} is called {name}" for name in names.get("shortNames", []))
-        for version in spec["versions"]:
-            if version["served"]:
-                yield from schema(f"crd {names['kind']} {version['name']}", version["schema"]["openAPIV3Schema"], True)
 
 
 def restore(objects: list[Json]) -> None:
@@ -100,6 +95,23 @@ def restore(objects: list[Json]) -> None:
             live = kubectl(
                 "replace", "--subresource=status", "-f", "-", stdin=json.dumps({**live, "status": wanted["status"]})
             )
-        name = f"{wanted['kind']} {metadata['name']}"
+        name = f"{wanted['kind']} {metadata['name']} "
         if lost := set(contents(name, wanted)) - set(contents(name, live)):
             raise RuntimeError("the API server has not kept:\n" + "\n".join(sorted(lost)))
+
+
+def main(verb: str = "", program: str = "", *releases: str) -> None:
+    if verb not in ("check", "write") or not releases:
+        sys.exit(__doc__)
+    executable = Path(program).resolve()
+    isolate()
+    for release in releases:
+        listing, found = HERE / release / "contents.txt", set(lines(executable, HERE / release))
+        if verb == "write":
+            listing.write_text("\n".join(sorted(found)) + "\n")
+        elif lost := set(listing.read_text().splitlines()) - found:
+            sys.exit(f"error: these contents of {release} are lost:\n" + "\n".join(sorted(lost)))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

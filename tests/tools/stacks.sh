@@ -31,8 +31,10 @@ packages_into() { # ROOT PACKAGE…: unpacks them with all that they depend on
     shift
     folder=$(mktemp -d -p "$scratch")
     touch "$folder/status"
+    # apt names no package that its cache already has, so it gets an empty one.
     mapfile -t names < <(apt-get install -qq --print-uris --no-install-recommends -o "Dir::State::status=$folder/status" \
-        -o Dir::Cache::pkgcache= "$@" | cut -d' ' -f2 | cut -d_ -f1 | grep -Ev "$unneeded")
+        -o Dir::Cache::pkgcache= -o "Dir::Cache::archives=$folder" "$@" |
+        cut -d' ' -f2 | cut -d_ -f1 | grep -Ev "$unneeded")
     [ ${#names[@]} -gt 0 ] || fail "apt does not know $*" 'run "apt-get update"'
     (cd "$folder" && apt-get download -qq -o APT::Sandbox::User=root "${names[@]}")
     for package in "$folder"/*.deb; do
@@ -52,6 +54,7 @@ stack-wordpress_image() {
     packages_into "$root" wordpress "$theme" php-fpm php-cli
     ln -sr "$root"/usr/sbin/php-fpm[0-9]* "$root/usr/local/bin/php-fpm"
     ln -sr "$root"/usr/bin/php[0-9]* "$root/usr/local/bin/php"
+    chroot "$root" /usr/local/bin/php-fpm --version >/dev/null
     mkdir -p "$root/var/www" "$settings/php/conf.d"
     # Debian links to other packages' files, which nginx would not find in the volume.
     find "$root/usr/share/wordpress" -lname '/*' -delete

@@ -130,6 +130,8 @@ pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
     let lacks_interpreter = |line: &str| line.starts_with("exec ") && line.ends_with("no such file or directory");
     if tail.contains("exec format error") {
         "the program is for another architecture, or is a script without a `#!` line: fix that in the image".into()
+    } else if tail.contains("error while loading shared libraries") {
+        "the image lacks a library that the program needs: install the one that its last lines name".into()
     } else if tail.lines().any(lacks_interpreter) {
         "the image is missing the program's interpreter or C library, or the script has Windows line endings".into()
     } else if let Some(hint) = not_launched.map(|(_, hint)| hint).or_else(|| of_missing_capability(pod, &tail)) {

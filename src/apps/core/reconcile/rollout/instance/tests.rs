@@ -302,6 +302,7 @@ fn the_hint_for_a_crash_follows_from_its_code_and_its_last_lines() {
         (1, "ERROR: permission denied for table users", "the last lines"),
         (126, "sh: 1: ./run: Permission denied", "chmod"),
         (127, "sh: 1: gunicorn: not found", "install the program"),
+        (127, "php: error while loading shared libraries: libz.so.1: cannot open shared object file", "a library"),
         (82, "ERROR: failed to launch: path lookup: exec: \"rake\": executable file not found in $PATH", "install the"),
         (82, "ERROR: failed to launch: path lookup: exec: \"./run\": permission denied", "chmod"),
         (255, "exec /run.sh: no such file or directory", "interpreter"),

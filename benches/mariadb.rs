@@ -29,7 +29,7 @@ const MEGABYTES: [u64; 2] = [200, 800];
 
 impl Tier for Servers {
     const NAME: &str = "databases";
-    const PROGRAMS: &[&str] = &["age", "age-keygen", "mariadb-dump"];
+    const PROGRAMS: &[&str] = &["age", "age-keygen"];
 
     async fn start(tools: Arc<Tools>) -> Result<Self> {
         Self::start(&tools).await

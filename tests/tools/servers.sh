@@ -60,15 +60,16 @@ conda_postgres_archive() { # OUT ROOT MAJOR PREFIX
 # conda-forge's build with pgvector.
 postgres18_image() { conda_postgres_archive "$bin/postgres18.tar" "$1" 18 "${bin%/bin}/postgres18"; }
 
-# Debian's server and clients. The maker's image has the same programs, in Ubuntu.
+# Debian 13's server and clients, whose C library replaces the machine's. The maker's image has the same, in Ubuntu.
 mariadb_image() {
-    local root=$1 shared
+    local root=$1 loader
     debian_server_into "$root" mysql /var/lib/mysql
-    programs_into "$root" /usr/sbin/mariadbd /usr/bin/{mariadb,mariadb-{admin,dump,tzinfo-to-sql},my_print_defaults}
-    install /usr/bin/mariadb-install-db "$root/usr/bin/"
-    for shared in /usr/share/{mysql,mariadb} /usr/share/zoneinfo/{UTC,Europe/Paris}; do
-        [ ! -e "$shared" ] || cp -rL --parents "$shared" "$root"
+    programs_into "$root" /usr/bin/flock
+    cp -a --remove-destination "${bin%/bin}/mariadb/root/usr" "$root/"
+    for loader in "$root"/usr/lib{,64}/ld-linux*; do
+        [ ! -e "$loader" ] || ln -sfr "$root"/usr/lib/*-linux-gnu/ld-linux* "$loader"
     done
+    cp -rL --parents /usr/share/zoneinfo/{UTC,Europe/Paris} "$root"
     install -d -o 999 -g 999 "$root/var/lib/mysql" "$root/run/mysqld"
     archive "$bin/mariadb.tar" "$(names library/mariadb:)" "$root" "{
         \"Cmd\":[\"mariadbd\"], \"Volumes\":{\"/var/lib/mysql\":{}}, \"Env\":[\"PATH=$system_path\", \"LANG=C.UTF-8\"]}"

@@ -19,6 +19,8 @@ pub(crate) const PASSWORD: &str = "hush@1";
 pub(crate) const NOBODY: u32 = 65534;
 /// Where that user can run the executable.
 const PROGRAM: &str = "/run/dumps/bko-install";
+/// Where that user can run the programs that `tests/tools/mariadb.sh` has unpacked.
+pub(crate) const MARIADB: &str = "/run/dumps/mariadb-programs";
 
 pub(crate) struct Servers {
     pub(crate) postgres: Postgres,
@@ -35,7 +37,8 @@ pub(crate) async fn sh(script: &str) -> Result<String> {
 /// Debian keeps PostgreSQL's programs out of the search path.
 fn path() -> Result<String> {
     let newest = std::fs::read_dir("/usr/lib/postgresql")?.flatten().map(|version| version.path()).max();
-    Ok(format!("{}/bin:/usr/bin:/bin:/usr/sbin:/sbin", newest.context("PostgreSQL is not installed")?.display()))
+    let postgres = newest.context("PostgreSQL is not installed")?;
+    Ok(format!("{}/bin:{MARIADB}/bin:/usr/bin:/bin:/usr/sbin:/sbin", postgres.display()))
 }
 
 /// Of a database that the role `app` owns.
@@ -52,6 +55,7 @@ impl Servers {
             .sql("postgres", &format!("CREATE ROLE bko_dump LOGIN BYPASSRLS PASSWORD '{PASSWORD}' IN ROLE app"))
             .await?;
         sh(&format!("mkdir /run/dumps; touch {PROGRAM}; mount --bind {:?} {PROGRAM}", executable()?)).await?;
+        sh(&format!("mkdir {MARIADB}; mount --bind {:?} {MARIADB}", tools.file("../mariadb"))).await?;
         Ok(Self { postgres, s3 })
     }
 

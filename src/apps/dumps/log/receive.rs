@@ -25,7 +25,7 @@ const DIVERGED: &str = "the server's write-ahead log does not continue the archi
 /// It ends only with a failure that has lasted.
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let settings = Settings::of(job)?;
-    let mut failures = Failures::new(settings);
+    let mut failures = Failures::new(settings, job.work, "receive");
     loop {
         let Err(error) = stream(job, settings, &mut failures);
         std::thread::sleep(failures.add(error)?);

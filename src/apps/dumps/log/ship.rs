@@ -41,7 +41,7 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<()> {
 
 impl Shipper<'_> {
     async fn persist(&self) -> anyhow::Result<()> {
-        let mut failures = Failures::new(self.settings);
+        let mut failures = Failures::new(self.settings, self.job.work, "ship");
         loop {
             let pause = match self.follow(&mut failures).await {
                 Ok(()) => self.settings.poll,

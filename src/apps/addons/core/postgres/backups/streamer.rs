@@ -149,7 +149,7 @@ fn deployment(pass: &Pass<'_>, task: &Task<'_>, role_uid: &str) -> Deployment {
     Deployment { metadata, spec: Some(spec), status: None }
 }
 
-/// Why a streamer's pod is not ready. A container that keeps failing exits after some minutes to report its error.
+/// Why a streamer's pod is not ready. A container that keeps failing exits after a minute to report its error.
 fn why_unready(pods: &[Pod], deployment: &str) -> Failure {
     let pods = Vec::from_iter(pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()));
     if let Some(obstacle) = job::obstacle(&pods) {

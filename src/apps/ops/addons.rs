@@ -11,8 +11,8 @@ pub(crate) mod wake;
 
 use std::collections::BTreeSet;
 
-use bko_apps_addons_core::names;
-use bko_apps_core::api::{AddonStatus, App, Binding};
+use bko_apps_addons_core::{names, resize};
+use bko_apps_core::api::{AddonStatus, App, Binding, RESTORED_EARLIER};
 use bko_apps_core::bindings::AddonKind;
 use bko_base::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -61,10 +61,10 @@ impl Resource {
         let (name, part) = (object.name_any(), |key: &str| object.data[key].as_object().cloned().unwrap_or_default());
         let status: AddonStatus = bko_base::json::from_value(&object.data["status"]).unwrap_or_default();
         // What a status says of an earlier spec would end a wait too soon.
+        let is_current = status.observed_generation >= object.metadata.generation
+            && !resize::is_retry_unseen(&object.metadata, &status);
         let (phase, (reason, message)) = match status.phase.as_deref() {
-            Some(phase) if status.observed_generation >= object.metadata.generation => {
-                (phase, ready(&status.conditions))
-            }
+            Some(phase) if is_current => (phase, ready(&status.conditions)),
             _ if object.metadata.deletion_timestamp.is_some() => ("Deleting", ("Unseen", "waiting to be deleted")),
             Some(_) => ("Pending", ("Unseen", "waiting for the change to be applied")),
             None => ("Pending", ("Unseen", "waiting to be set up")),
@@ -93,6 +93,12 @@ impl Resource {
         let message = format!("the add-on is attached, but does not exist: run `app {} create {name}`", kind.verb());
         let empty = Self::new(kind, &DynamicObject::new(name, &kind.resource()), bindings);
         Self { phase: MISSING.into(), reason: MISSING.into(), message, ..empty }
+    }
+
+    /// For a database that was restored to an earlier time than was asked for: a sentence with both times.
+    pub fn shortfall(&self) -> Option<String> {
+        let status: AddonStatus = self.status_as();
+        condition::find_true(&status.conditions, RESTORED_EARLIER).map(|found| found.message.clone())
     }
 
     /// Whether a database can be backed up at all. Its condition `Backups` says if the installation has no location.

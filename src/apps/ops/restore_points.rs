@@ -127,11 +127,12 @@ async fn copy(ctx: &Context, point: &RestorePoint, number: u32, releases: &[Rele
     Err(failure.hint(format!("delete one with `bko-install app {} delete NAME --delete-data`", kind.verb())))
 }
 
-/// One whose restore has failed would have the rollback refused before it is tried again.
+/// One whose restore has failed or fallen short would have the rollback refused before it is tried again.
 fn is_unused_copy(database: &Resource, wanted: &Recovery, releases: &[Release]) -> bool {
     let mut bindings = releases.iter().flat_map(|release| &release.spec.bindings);
     database.spec_as::<PostgresSpec>().recovery.as_ref() == Some(wanted)
         && ["Pending", "Restoring", "Ready"].contains(&database.phase.as_str())
+        && database.shortfall().is_none()
         && !bindings.any(|binding| binding.is_to(database.kind, &database.name))
 }
 

@@ -445,7 +445,7 @@ sections:
 # Words of the same shape in those sources that are no reasons of ours: kinds, types of conditions, and what
 # Kubernetes and other programs say.
 others: >-
-  ContainerCreating PodInitializing SizeRefused SizeTrial UpgradeRequest
+  ContainerCreating PodInitializing RestoredEarlier SizeRefused SizeTrial UpgradeRequest
   AbleToScale AccessGranted AllowBucketKey AlwaysAllow ApplyClusterLayout BackupLocation BaseJavaMigration BuildProject
   BuildProjectStatus CleanupIncompleteUploads ClusterIssuer ColumnLineageDatasetFacet ConfigMap ContainersReady
   ControllerResizeError CrashLoopBackOff CreateBucket CreateContainerConfigError CreateContainerError CreateKey CronJob

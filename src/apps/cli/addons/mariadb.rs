@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::import::{self, ImportArgs};
 use super::postgres::{back_up, backups, run_restore};
+use super::switch::SwitchArgs;
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, export};
 use crate::api::wire::DumpFormat;
 use crate::cli::download;
@@ -106,9 +107,8 @@ pub(in crate::cli) struct RestoreArgs {
     /// The size of the new database's disk [default: same as the original]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
-    /// Then switch the app to the new database, in one release. The original database is kept
-    #[arg(long, conflicts_with = "no_wait")]
-    switch: bool,
+    #[command(flatten)]
+    switch: SwitchArgs,
     #[command(flatten)]
     wait: WaitArgs,
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::export::{self, ExportArgs};
 use super::import::{self, ImportArgs};
+use super::switch::SwitchArgs;
 use super::upgrade::{self, UpgradeArgs};
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown, switch};
 use crate::api::wire::BackupRequest;
@@ -29,7 +30,7 @@ pub(in crate::cli) enum PostgresVerb {
         /// The major version of PostgreSQL [default: 17]
         #[arg(long, value_name = "N")]
         version: Option<String>,
-        /// What runs the database [default: auto, which is cnpg where CloudNativePG is installed]
+        /// What runs the database [default: auto, which is builtin for one instance and cnpg for more]
         #[arg(long, value_parser = ["auto", "builtin", "cnpg"], conflicts_with = "url_stdin")]
         provider: Option<String>,
     },
@@ -136,9 +137,8 @@ pub(in crate::cli) struct RestoreArgs {
     /// An extension to add to those of the original database; may be repeated
     #[arg(long, value_name = "NAME")]
     extension: Vec<String>,
-    /// Then switch the app to the new database, in one release. The original database is kept
-    #[arg(long, conflicts_with = "no_wait")]
-    switch: bool,
+    #[command(flatten)]
+    switch: SwitchArgs,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -232,18 +232,18 @@ fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {
     Ok(Some(text.trim().into()))
 }
 
-/// Restores a backup of a database, and with `switches` moves the app to the new one.
+/// Restores a backup of a database, and with `--switch` moves the app to the new one.
 pub(super) async fn run_restore(
     cli: &Cli,
     (kind, name): (AddonKind, &str),
     restore: Restore,
-    switches: bool,
+    flags: SwitchArgs,
     wait: &WaitArgs,
 ) -> Outcome {
     let app = &cli.open().await?;
     // Under its own name, the app has it already.
-    if switches && restore.name != name {
-        switch::restore(cli, app, (kind, name), restore, wait.timeout).await
+    if flags.switch && restore.name != name {
+        switch::restore(cli, app, (kind, name), restore, flags.allow_earlier, wait.timeout).await
     } else {
         wait.show_ready(cli, app, app.restore_of(kind, name, restore).await?).await
     }

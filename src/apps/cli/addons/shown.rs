@@ -82,6 +82,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
         ("Refused", refused_size(addon)),
         ("Restored", origin(addon)),
+        ("Shortfall", addon.shortfall()),
         ("Upgrade", condition(addon, bko_apps_addons_core::postgres::upgrade::CONDITION)),
         ("Backups", schedule(addon)),
         ("Last good", (addon.kind.is_database() || schedule(addon).is_some()).then_some(proved)),

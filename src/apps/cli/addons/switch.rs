@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bko_apps_core::bindings::AddonKind;
 use bko_engine::cli::exit::Failure;
+use clap::Args;
 
 use super::{disagreement, shown};
 use crate::api::Backend;
@@ -13,12 +14,24 @@ use crate::cli::terminal;
 use crate::ops::addons::backups::Restore;
 use crate::ops::{Deploy, Order, Outcome, instant, refused, switches};
 
+/// The flags of a restore that move the app.
+#[derive(Args)]
+pub(super) struct SwitchArgs {
+    /// Then switch the app to the new database, in one release. The original database is kept
+    #[arg(long, conflicts_with = "no_wait")]
+    pub(super) switch: bool,
+    /// Switch even if the backups reach only an earlier time than --to
+    #[arg(long, requires_all = ["switch", "to"])]
+    pub(super) allow_earlier: bool,
+}
+
 /// The app is not touched until the new database holds the backup.
 pub(super) async fn restore(
     cli: &Cli,
     app: &Backend,
     (kind, old): (AddonKind, &str),
     restore: Restore,
+    allows_earlier: bool,
     limit: Duration,
 ) -> Outcome {
     let (start, name) = (instant(), restore.name.clone());
@@ -32,6 +45,13 @@ pub(super) async fn restore(
     };
     let restored = app.until_ready(kind, &name, limit).await.map_err(stays)?;
     shown::origin(&restored).iter().for_each(|origin| cli.say(&format!("Restored {name}: {origin}")));
+    if let Some(why) = restored.shortfall().filter(|_| !allows_earlier) {
+        let hint = format!(
+            "{name} has the data of that earlier time; to switch to it, run `bko-install app attach {name} --replace \
+             {old}`, or pass --allow-earlier to the next restore"
+        );
+        return Err(refused(format!("{why}, so the app stays on {old}")).hint(hint));
+    }
     let order = Order::Replace { kind, name: name.clone(), old: old.into() };
     let said = disagreement::after(app, &order, format!("Attached {kind} {name} in place of {old}, {KEPT}"));
     ChangeArgs::default().submit(cli, app, order, start, Some(&said)).await

@@ -10,7 +10,9 @@ use super::DatabaseBackup;
 pub const BACKUPS: &str = "Backups";
 /// The type of the condition that is true once it holds what `spec.recovery` names. Until then it says how far that is.
 pub const RESTORED: &str = "Restored";
-/// The reason of that condition while data is on its way. Any other one is a failure.
+/// The type of the condition of a database that was restored to an earlier time than `spec.recovery` names.
+pub const RESTORED_EARLIER: &str = "RestoredEarlier";
+/// The reason of the condition `Restored` while data is on its way. Any other one is a failure.
 pub const RESTORING: &str = "Restoring";
 /// The type of the condition that answers the annotation `shpyrd.io/fetch`.
 pub const FETCH: &str = "Fetch";

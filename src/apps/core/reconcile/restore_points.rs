@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::context::Pass;
 use super::{Write, bindings};
-use crate::api::{Postgres, Reason, Release, RestorePoint, annotation};
+use crate::api::{Binding, Postgres, RESTORED_EARLIER, Reason, Release, RestorePoint, annotation};
 use crate::bindings::{Addon, AddonKind};
 use crate::validate::Problem;
 
@@ -171,4 +171,17 @@ pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
         points.iter().filter(|point| point.time.is_none()).map(|point| format!("{} {point}", point.addon_kind())),
     );
     Some(said.join("; "))
+}
+
+/// Why a rollback to a release must not move the app to copies: one lacks writes from before its restore point.
+pub(super) fn shortfall(pass: &Pass<'_>, (old, new): (&[Binding], &[Binding]), release: u32) -> Option<String> {
+    old.iter().zip(new).filter(|(old, new)| old.name != new.name).find_map(|(old, new)| {
+        let earlier = condition::find_true(&bindings::addon(pass, new)?.status.conditions, RESTORED_EARLIER)?;
+        let (old, new) = (&old.name, &new.name);
+        Some(format!(
+            "{new} lacks writes from before the restore point, because {}; to accept that, run `bko-install app \
+             rollback {release}` and then `bko-install app attach {new} --replace {old}`",
+            earlier.message
+        ))
+    })
 }

@@ -52,6 +52,9 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Err(state) if state.phase == AppPhase::Pending => return Ok(Some(state)),
         Err(state) => return refuse(pass, request, format!("v{number} cannot run: {}", state.message)),
     };
+    if let Some(why) = super::restore_points::shortfall(pass, (&old.spec.bindings, &wanted), number) {
+        return refuse(pass, request, why);
+    }
     // Else the next `config set` would bring back the values that are left behind here.
     let mut config = environment.config_vars(pass);
     config_vars::keep_needed(pass, &mut config);

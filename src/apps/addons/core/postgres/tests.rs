@@ -230,6 +230,17 @@ fn a_log_is_replayed_by_its_own_version_and_its_instant_is_told() {
         &json!(Report { name: "base".into(), instant: Some(world.now), ..Report::default() }).to_string(),
     );
     world.says("Restored", "Restored", &format!("restored from the write-ahead log of \"db\" at {BEGIN}: "));
+    assert!(world.condition("RestoredEarlier").is_null());
+}
+
+#[test]
+fn a_restore_that_falls_short_names_the_time_that_it_has_reached() {
+    let reached = "2020-03-01T02:00:00Z";
+    for (name, instant) in [("base", reached.parse().ok()), ("20200301-020000", None)] {
+        let mut world = World::running(json!({"recovery": {"from": "old", "targetTime": BEGIN}}), true);
+        world.end("dump-", 0, &json!(Report { name: name.into(), instant, ..Report::default() }).to_string());
+        world.says("RestoredEarlier", "Restored", &format!("the backups reach only {reached}, not {BEGIN}"));
+    }
 }
 
 #[test]

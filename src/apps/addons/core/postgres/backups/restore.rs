@@ -4,7 +4,7 @@
 //!
 //! A failed Job is kept for some minutes, so that its failure stays visible. Deleting it starts the next attempt.
 
-use bko_apps_core::api::{Postgres, PostgresStatus, READY, RESTORED, RESTORING, Recovery};
+use bko_apps_core::api::{Postgres, PostgresStatus, READY, RESTORED, RESTORED_EARLIER, RESTORING, Recovery};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::preview::data;
 use bko_base::{condition, elapsed, printable};
@@ -179,6 +179,10 @@ pub(super) fn keep(
         Ok(Outcome::Running(progress)) => (restoring(&progress.to_string()), Vec::new()),
         Ok(Outcome::Succeeded(report)) => {
             let is_warning = report.warning.is_some();
+            if let Some(message) = shortfall(&report, &order) {
+                let earlier = condition::new(RESTORED_EARLIER, true, RESTORED, &message, None, pass.now);
+                condition::set(&mut status.addon.conditions, earlier);
+            }
             let message = restored_message(report, &recovery.from, &order);
             let restored = condition::new(RESTORED, true, RESTORED, &message, None, pass.now);
             condition::set(&mut status.addon.conditions, restored);
@@ -208,6 +212,12 @@ fn is_retry_due(job: &ObservedJob<'_>, status: &PostgresStatus) -> bool {
     let ready = condition::find(&status.addon.conditions, READY);
     let is_shown = ready.is_some_and(|ready| [RESTORE_FAILED, MISSING].contains(&ready.reason.as_str()));
     is_shown && job.age() > RETRY_INTERVAL && job.failed_for() > RETRY_DELAY
+}
+
+/// Says which time was reached, if that is earlier than the one that was asked for.
+fn shortfall(report: &Report, order: &Order) -> Option<String> {
+    let (wanted, reached) = (order.not_after?, report.instant.or_else(|| dump::begun(&report.name))?);
+    (reached < wanted).then(|| format!("the backups reach only {reached}, not {wanted}"))
 }
 
 /// The message of the condition `Restored`: where the data came from, and how it differs from the original.

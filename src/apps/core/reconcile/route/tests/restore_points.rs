@@ -233,3 +233,19 @@ fn code_and_data_return_in_one_release_and_only_once_the_copy_is_ready() {
     let secret = world.observed.secrets.iter().find(|secret| secret.name_any() == new.env_secret).unwrap();
     assert_eq!(secret.data.as_ref().unwrap()["DATABASE_URL"].0, b"copy");
 }
+
+#[test]
+fn a_rollback_does_not_move_to_a_copy_that_falls_short_of_its_restore_point() {
+    let mut world = deploying(streaming());
+    world.proceed();
+    world.end_command("Failed");
+    let earlier = json!({
+        "type": "RestoredEarlier", "status": "True", "reason": "Restored", "message": "the backups reach only noon",
+        "lastTransitionTime": "1970-01-01T00:00:00Z",
+    });
+    world.change_database("copy", json!({"status": {"conditions": [earlier]}}));
+    world.roll_back_to("1,db=copy@a");
+    let refusal = world.status().rollback.clone().unwrap().refusal.unwrap();
+    assert!(refusal.contains("reach only noon") && refusal.contains("attach copy --replace db"), "{refusal}");
+    assert_eq!(world.observed.app.spec.bindings[0].name, "db");
+}

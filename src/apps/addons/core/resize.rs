@@ -13,6 +13,7 @@ use bko_base::{condition, json};
 use bko_workload::fields::{node_name, pod_condition};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
 use crate::pass::{Pass, Plan, State, WHILE_UNWATCHED, Write};
@@ -23,6 +24,8 @@ use crate::size::{self, Wanted};
 pub const SIZE_REFUSED: &str = "SizeRefused";
 /// The condition whose message is a [`Trial`], until a node has taken the larger server.
 const TRIAL: &str = "SizeTrial";
+/// The annotation that gets a new text whenever somebody asks for a size, so that a failed one is tried again.
+pub const REQUEST: &str = "shpyrd.io/size-request";
 /// The kind under which the capacity is among a project's objects. The released `Project` can get no new field.
 const CAPACITY: &str = "Capacity";
 /// How long a larger server may wait for a node, which an autoscaler may be adding.
@@ -42,6 +45,24 @@ struct Trial {
     last: Resources,
     new: Resources,
     has_failed: bool,
+    /// The annotation [`REQUEST`] for which it is made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    request: Option<String>,
+}
+
+impl Trial {
+    fn of(status: &AddonStatus) -> Option<Self> {
+        json::from_slice(condition::find(&status.conditions, TRIAL)?.message.as_bytes()).ok()
+    }
+}
+
+fn request(metadata: &ObjectMeta) -> Option<String> {
+    metadata.annotations.as_ref()?.get(REQUEST).cloned()
+}
+
+/// Whether a failed size was asked for again, and the status does not show that yet.
+pub fn is_retry_unseen(metadata: &ObjectMeta, status: &AddonStatus) -> bool {
+    Trial::of(status).is_some_and(|trial| trial.has_failed && trial.request != request(metadata))
 }
 
 /// The resources of a server of this size, if the installation has the size.
@@ -81,17 +102,17 @@ pub(crate) fn choose(
     status: &mut AddonStatus,
 ) -> Result<Wanted, State> {
     let new = wanted.resources();
-    let stored = condition::find(&status.conditions, TRIAL);
-    let stored = stored.and_then(|stored| json::from_slice::<Trial>(stored.message.as_bytes()).ok());
+    let (stored, request) = (Trial::of(status), request(pass.metadata));
     let last = stored.as_ref().map(|trial| &trial.last).or(status.servers.first()).cloned();
-    let has_failed = stored.is_some_and(|trial| trial.new == new && (trial.has_failed || is_stuck(pass, &new)));
+    let stored = stored.filter(|trial| trial.new == new && trial.request == request);
+    let has_failed = stored.is_some_and(|trial| trial.has_failed || is_stuck(pass, &new));
     let timeout = || format!("no node had capacity for the new size within {} minutes", SCHEDULING_TIMEOUT.as_mins());
     let refusal = has_failed.then(timeout).or_else(|| refusal(pass, &new, count));
 
     let is_tried = has_failed || (refusal.is_none() && !is_scheduled(pass, &new, count));
     let trial = last.clone().filter(|last| is_tried && fit::grows(last, &new));
-    let trial = trial.map(|last| json::to_value(&Trial { format: 1, last, new: new.clone(), has_failed }).to_string());
-    set_condition(pass, status, (TRIAL, TRIAL), trial);
+    let trial = trial.map(|last| Trial { format: 1, last, new: new.clone(), has_failed, request });
+    set_condition(pass, status, (TRIAL, TRIAL), trial.map(|trial| json::to_value(&trial).to_string()));
     let (message, chosen) = match (refusal, last.filter(|last| *last != new)) {
         (None, _) => (None, Ok(wanted)),
         (Some(why), None) => {
@@ -101,7 +122,8 @@ pub(crate) fn choose(
             pass.again(WHILE_UNWATCHED);
             let wanted = Wanted { requests: amounts(&last, "requests"), limits: amounts(&last, "limits"), ..wanted };
             // A failed trial is not repeated by itself, since each one stops the server.
-            let retry = if has_failed { "; to try again, set the previous size and then the new one" } else { "" };
+            let command = format!("bko-install app {} update {} --size SIZE", pass.kind.verb(), pass.name);
+            let retry = if has_failed { format!("; `{command}` tries again") } else { String::new() };
             (Some(format!("{why}; the server keeps its previous size{retry}")), Ok(wanted))
         }
     };

@@ -138,7 +138,11 @@ pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
         disk_limit::check(ctx, (kind.into(), name), before, storage).await?;
     }
     // A new URL changes only a Secret, and the annotation makes the controller look at that.
-    let change = json!({"metadata": {"annotations": {annotation::REQUEST: uuid()?}}, "spec": fields(name, &wanted)});
+    let mut annotations = json!({annotation::REQUEST: uuid()?});
+    if wanted.spec.contains_key("size") {
+        annotations[bko_apps_addons_core::resize::REQUEST] = uuid()?.into();
+    }
+    let change = json!({"metadata": {"annotations": annotations}, "spec": fields(name, &wanted)});
     store_url(ctx, name, &wanted).await?;
     Ok(Resource::new(kind, &patch(ctx, kind, name, change).await?, &bindings(ctx).await?))
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::world::World;
+use super::world::{World, read};
 
 fn leave_one_gibibyte(world: &mut World) {
     let capacity = json!({"free": {"one": {"millicores": 2000, "bytes": 1 << 30}}});
@@ -40,11 +40,19 @@ fn an_unschedulable_server_returns_to_its_last_size_and_stays_there() {
     assert_ne!(world.server(), before);
     world.wait(1);
     world.remove(&pod);
-    world.says("SizeRefused", "DoesNotFit", "keeps its previous size; to try again, set the previous size and then");
+    world.says(
+        "SizeRefused",
+        "DoesNotFit",
+        "keeps its previous size; `bko-install app pg update db --size SIZE` tries",
+    );
     assert_eq!(world.server(), before);
-    world.database["spec"]["size"] = json!("default");
-    assert_eq!(world.server(), before);
-    world.database["spec"]["size"] = json!("dedicated-m");
+    let is_unseen = |world: &World| {
+        crate::resize::is_retry_unseen(&read(&world.database["metadata"]), &read(&world.database["status"]))
+    };
+    assert!(!is_unseen(&world));
+    world.database["metadata"]["annotations"][crate::resize::REQUEST] = json!("again");
+    assert!(is_unseen(&world));
     assert_ne!(world.server(), before);
+    assert!(!is_unseen(&world));
     assert!(world.condition("SizeRefused").is_null());
 }

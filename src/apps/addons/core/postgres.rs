@@ -117,7 +117,10 @@ fn leave(mut pass: Pass<'_>, database: &Postgres) -> Plan {
     if deletes_data || !matches!(spec::kept(&pass), Some((Provider::Cnpg, _))) {
         server::remove(&mut pass, &names::postgres_service(name), deletes_data);
     }
-    cnpg::remove(&mut pass, deletes_data);
+    if !cnpg::remove(&mut pass, deletes_data) {
+        pass.again(crate::pass::WHILE_UNWATCHED);
+        return pass.plan;
+    }
     pass.delete("Secret", &names::url_secret(name));
     pass.delete("Secret", &replication::secret(name));
     let has_data = spec::kept(&pass).is_some();

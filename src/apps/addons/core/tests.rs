@@ -146,9 +146,9 @@ fn kept_data_is_found_again_with_its_password_its_version_and_its_provider() {
 
 #[test]
 fn a_deletion_that_overtakes_the_first_status_still_takes_the_data() {
-    for (has_cnpg, data) in [(false, "postgres-db"), (true, "db")] {
-        let mut world = World::new("Postgres", json!({"deletionPolicy": "Retain"}));
-        world.project.has_cnpg = has_cnpg;
+    for (provider, data) in [("builtin", "postgres-db"), ("cnpg", "db")] {
+        let mut world = World::new("Postgres", json!({"provider": provider, "deletionPolicy": "Retain"}));
+        world.project.has_cnpg = true;
         world.settle();
         let kept = world.delete();
         assert!(kept.iter().any(|name| name == data), "{kept:?}");

@@ -33,7 +33,8 @@ pub struct PostgresSpec {
     /// The backup that it begins from. It cannot be added or changed later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
-    /// `builtin`, `cnpg`, `external`, or `auto`, which prefers `cnpg` to `builtin`. It cannot change. Default: `auto`.
+    /// `builtin`, `cnpg`, `external`, or `auto`, which is `cnpg` for several instances and else `builtin`. It cannot
+    /// change. Default: `auto`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern("^(auto|cnpg|builtin|external)$"))]
     pub provider: Option<String>,

@@ -122,7 +122,7 @@ async fn create_and_bind(world: &World) -> Result<()> {
     write(&format!("{APP}/shpyrd.yaml"), json!({"name": APP, "processes": {"web": web}}).to_string())?;
     world.sh(APP, &format!("bko-install app create {APP}")).await?;
     let deploy = format!("bko-install app deploy --image {}/{CLIENTS}", world.node.registry_address());
-    let create = "create db --version 18 --size shared-xl --storage 512Mi --timeout 4m \
+    let create = "create db --provider cnpg --version 18 --size shared-xl --storage 512Mi --timeout 4m \
         --extension vector --extension pg_stat_statements";
     tokio::try_join!(world.sh(APP, &deploy), pg(world, create))?;
     says(world, "db", "Ready", &["CloudNativePG is running 1 of 1 PostgreSQL 18 servers"]).await?;

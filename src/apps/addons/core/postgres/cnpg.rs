@@ -18,6 +18,7 @@ use bko_base::object::Live;
 use bko_workload::operators::cloudnative_pg::{API_VERSION, Bootstrap, Cluster, ClusterSpec, InitDb, KIND, Postgresql};
 use bko_workload::parts::{peer, string_map, tcp_port};
 use bko_workload::{live, owner, traffic};
+use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::LocalObjectReference;
 use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -32,6 +33,13 @@ use crate::{health, names, network};
 
 /// The label without which the operator does not notice a new password in a Secret.
 pub(super) const RELOAD: &str = "cnpg.io/reload";
+/// The annotation that lists the instances whose PostgreSQL the operator keeps shut down.
+const FENCED: &str = "cnpg.io/fencedInstances";
+const ALL_INSTANCES: &str = r#"["*"]"#;
+/// The only phase in which the operator begins to hibernate a Cluster.
+const HEALTHY: &str = "Cluster in healthy state";
+/// How long a deleted database waits for that phase.
+const HIBERNATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 /// The port on which the operator asks an instance for its state.
 const STATUS_PORT: u16 = 8000;
 /// A setting of `pg_stat_statements`. Without one, the operator does not load that extension, and drops it.
@@ -82,7 +90,13 @@ pub(super) fn keep(
         },
     };
     let mut metadata = pass.kept(pass.name.into());
-    metadata.annotations = Some(string_map(&[(VERSION, version), (HIBERNATION, "off")]));
+    let mut annotations = string_map(&[(VERSION, version), (HIBERNATION, "off")]);
+    // Only the fence of a deletion is lifted, and not one that an administrator has set.
+    let old = |name: &str| live.as_ref()?.metadata.annotations.as_ref()?.get(name).map(String::as_str);
+    if old(HIBERNATION) == Some("on") && old(FENCED) == Some(ALL_INSTANCES) {
+        annotations.insert(FENCED.into(), "[]".into());
+    }
+    metadata.annotations = Some(annotations);
     pass.keep(json::to_value(&Cluster::new(metadata, spec)))?;
 
     let Some(live) = live else { return Ok(health::starting()) };
@@ -149,10 +163,12 @@ fn keep_policies(pass: &mut Pass<'_>) -> Result<(), State> {
 }
 
 /// Deletes the Cluster if `deletes_data` is set. Otherwise hibernates it, which stops the servers and keeps the disks.
-pub(super) fn remove(pass: &mut Pass<'_>, deletes_data: bool) {
-    let Ok(Some(cluster)) = pass.own(KIND, pass.name) else { return };
+/// One that stays unhealthy never hibernates, and is fenced instead. Returns whether the database may go.
+pub(super) fn remove(pass: &mut Pass<'_>, deletes_data: bool) -> bool {
+    let Ok(Some(cluster)) = pass.own(KIND, pass.name) else { return true };
     if deletes_data {
-        return pass.delete(KIND, pass.name);
+        pass.delete(KIND, pass.name);
+        return true;
     }
     // The operator stops no server that it cannot reach, so the Cluster becomes the owner of the policies.
     let owner = owner::reference(API_VERSION, KIND, pass.name, Live(cluster).uid().unwrap_or_default());
@@ -164,11 +180,18 @@ pub(super) fn remove(pass: &mut Pass<'_>, deletes_data: bool) {
             pass.write(Write::Update(adopted));
         }
     }
-    if Live(cluster).annotation(HIBERNATION) != Some("on") {
-        let mut hibernating = cluster.clone();
-        live::annotate(&mut hibernating, HIBERNATION, Some("on".into()));
-        // Without its hash, the Cluster is updated by a later database of this name, which wakes it.
-        live::annotate(&mut hibernating, annotation::HASH, Some(String::new()));
-        pass.write(Write::Update(hibernating));
+    let is_unhealthy = cluster["status"]["phase"].as_str().is_some_and(|phase| phase != HEALTHY);
+    let deleted_at = pass.metadata.deletion_timestamp.as_ref();
+    let is_overdue = deleted_at.is_none_or(|time| pass.now.duration_since(time.0) > HIBERNATION_TIMEOUT);
+    let mut stopped = cluster.clone();
+    live::annotate(&mut stopped, HIBERNATION, Some("on".into()));
+    if is_unhealthy && is_overdue {
+        live::annotate(&mut stopped, FENCED, Some(ALL_INSTANCES.into()));
     }
+    if stopped != *cluster {
+        // Without its hash, the Cluster is updated by a later database of this name, which wakes it.
+        live::annotate(&mut stopped, annotation::HASH, Some(String::new()));
+        pass.write(Write::Update(stopped));
+    }
+    !is_unhealthy || is_overdue
 }

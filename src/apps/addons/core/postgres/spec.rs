@@ -80,7 +80,9 @@ pub(super) fn choose(
 ) -> Result<(Provider, String), State> {
     let (asked, data) = (Provider::asked(spec), kept(pass));
     let had = data.map(|(provider, _)| provider).or(Provider::named(status.provider.as_deref()));
-    let provider = had.or(asked).unwrap_or(if pass.project.has_cnpg { Provider::Cnpg } else { Provider::Builtin });
+    // CloudNativePG has no point-in-time recovery here, so only the wish for standby servers chooses it.
+    let needs_cnpg = spec.instances > Some(1) && pass.project.has_cnpg;
+    let provider = had.or(asked).unwrap_or(if needs_cnpg { Provider::Cnpg } else { Provider::Builtin });
     let stored = data.and_then(|(_, version)| version).or(status.version.as_deref());
     let version = stored.or(spec.version.as_deref()).unwrap_or(DEFAULT_VERSION);
     if asked.is_some_and(|asked| asked != provider) || spec.version.as_ref().is_some_and(|asked| asked != version) {

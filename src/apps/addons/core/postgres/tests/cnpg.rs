@@ -8,7 +8,8 @@ use crate::postgres::{Certificate, plan};
 
 const CLAIM: &str = "PersistentVolumeClaim";
 
-fn new(spec: Value) -> World {
+fn new(mut spec: Value) -> World {
+    spec["provider"] = json!("cnpg");
     let mut world = World::new(spec, true);
     world.has_cnpg = true;
     world
@@ -48,6 +49,37 @@ fn writes(world: &World) -> Vec<Write> {
 fn sizes(cluster: &Value) -> Value {
     let (storage, settings) = (&cluster["spec"]["storage"], &cluster["spec"]["postgresql"]["parameters"]);
     json!([storage["size"], storage["resizeInUseVolumes"], settings["wal_keep_size"], settings["max_wal_size"]])
+}
+
+#[test]
+fn only_several_instances_choose_the_operator_and_a_database_keeps_its_provider() {
+    for (spec, provider) in [(json!({}), "builtin"), (json!({"instances": 2}), "cnpg")] {
+        let mut world = World::new(spec, true);
+        world.has_cnpg = true;
+        world.settle();
+        assert_eq!(world.database["status"]["provider"], provider);
+    }
+    let mut world = running(json!({}));
+    world.database["spec"] = json!({});
+    world.says("Ready", "Ready", "CloudNativePG");
+}
+
+#[test]
+fn a_deleted_cluster_that_stays_unhealthy_is_fenced_until_it_is_found_again() {
+    let mut world = running(json!({"deletionPolicy": "Retain"}));
+    let fenced = |world: &mut World| world.one("Cluster")["metadata"]["annotations"]["cnpg.io/fencedInstances"].clone();
+    let mut later = world.database.clone();
+    world.one("Cluster")["status"] = json!({"phase": "Creating a new replica"});
+    world.database["metadata"]["deletionTimestamp"] = json!(BEGIN);
+    world.settle();
+    assert_eq!(world.database["metadata"]["finalizers"], later["metadata"]["finalizers"]);
+    assert_eq!(fenced(&mut world), Value::Null);
+    world.wait(121);
+    assert_eq!(fenced(&mut world), r#"["*"]"#);
+    later["metadata"]["uid"] = json!("2");
+    world.database = later;
+    world.settle();
+    assert_eq!(fenced(&mut world), "[]");
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn a_server_stops_only_after_its_status_says_so_and_a_backup_wakes_it() {
 
 #[test]
 fn a_cluster_hibernates_until_the_preview_wakes() {
-    let mut world = World::new(json!({}), false);
+    let mut world = World::new(json!({"provider": "cnpg"}), false);
     (world.is_preview, world.has_cnpg) = (true, true);
     world.settle();
     idle_pass(&mut world);

@@ -162,6 +162,7 @@ pub(crate) fn restore(job: &Job<'_>) -> anyhow::Result<Report> {
 fn fill(job: &Job<'_>, client: &Client, report: &Report) -> anyhow::Result<Option<String>> {
     let skips_errors = job.order.skips_errors;
     load(job, client, skips_errors)?;
+    client.follow_collation()?;
     let found = client.count()?.proof(0);
     if found.counts == report.proof.counts {
         return Ok(skips_errors.then(|| "any view, trigger or routine that failed was skipped".to_owned()));

@@ -38,7 +38,9 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(unproved::unproved_dumps_expire_nothing_and_count_for_no_proved_one).variant(),
         test!(external::a_pooler_that_shares_connections_is_refused_unharmed).variant(),
         test!(external::a_drivers_url_and_an_authority_of_its_own_will_do),
-        test!(mariadb::a_dump_of_mysql_is_imported_backed_up_and_restored).variant(),
+        test!(mariadb::a_dump_of_mysql_is_imported_backed_up_and_restored),
+        test!(mariadb::a_killed_import_leaves_the_old_data).variant(),
+        test!(mariadb::each_form_of_a_dump_of_a_real_mysql_answers_as_its_source).only_in(Part::Integrations),
         test!(mariadb::a_broken_view_stops_neither_a_backup_nor_an_export).variant(),
         test!(an_empty_database_a_full_disk_and_a_long_lock_are_said).only_in(Part::Soak),
     ]

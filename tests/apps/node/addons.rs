@@ -241,7 +241,7 @@ async fn a_dump_is_imported(world: &World, length: Length) -> Result<()> {
     mentions(&world.exits(1, APP, endless).await?, &["has tables"])?;
     if length == Length::Long {
         let dump = "kubectl -n app-guestbook exec db-postgres-0 -- pg_dump --format=custom >../db.dump";
-        world.sh(APP, &format!("{dump}; bko-install app pg import copy ../db.dump --replace")).await?;
+        world.sh(APP, &format!("{dump}; bko-install app pg import copy ../db.dump --replace --no-backup")).await?;
         mentions(&select("message FROM entries").await?, &[MESSAGE])?;
     }
     world.sh(APP, "bko-install app pg delete copy --delete-data --confirm copy").await.map(drop)

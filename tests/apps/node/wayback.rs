@@ -25,7 +25,7 @@ pub(crate) async fn deleted_rows_come_back_and_imports_lose_nothing(node: Arc<No
     world.stage("init with a backup location", dumps::install(world, &s3, SMALL)).await?;
     let (moved, imported) = tokio::join!(Box::pin(story(world)), Box::pin(imports::story(world)));
     let refused = world.stage("import: a backup that fails", imports::a_failed_backup_stops_it(world, &s3)).await;
-    let without = world.stage("import: no backup location", imports::without_a_location_it_warns(world)).await;
+    let without = world.stage("import: no backup location", imports::without_a_location_it_refuses(world)).await;
     let told = all([moved, imported, refused, without]);
     if told.is_err() {
         eprintln!("{}", world.state().await);

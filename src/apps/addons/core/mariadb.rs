@@ -44,8 +44,8 @@ const PORT: u16 = KIND.endpoint().unwrap().port;
 const SOCKETS: &str = "/run/mysqld";
 /// The annotation of a claim that has the release series of its data.
 const VERSION: &str = "shpyrd.io/mariadb-version";
-/// The start script. Changing it restarts every server.
-const START: &str = include_str!("mariadb/start.sh");
+/// The start script, with which an import also starts its own server. Changing it restarts every server.
+pub const START: &str = include_str!("mariadb/start.sh");
 
 /// Validates a spec against what the installation offers.
 ///

@@ -44,7 +44,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
             .connects(answers!(to_app, socket)),
         socket(CLIENT, "openClient", "Open an add-on's client", "Runs psql, valkey-cli or redis-cli.")
             .connects(answers!(client, socket)),
-        socket(IMPORT, "importDatabase", "Import a dump", "Loads a dump, in one transaction.")
+        socket(IMPORT, "importDatabase", "Import a dump", "Loads all of a dump, or none of it.")
             .connects(answers!(load, socket)),
         socket(EXPORT, "exportDatabase", "Export a database", "Downloads a dump.").connects(answers!(export, socket)),
         socket(TUNNEL, "connectToResource", "Connect to an add-on", "Relays one connection to its server.")

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bko_api_client::{Received, Session};
 use bko_apps_core::bindings::AddonKind;
-use bko_base::error::Failure;
 use clap::Args;
 use futures::TryStreamExt as _;
 use serde_json::json;
@@ -14,7 +13,7 @@ use crate::api::Backend;
 use crate::api::wire::{DumpFormat, ImportEnd, ImportStart};
 use crate::cli::remote;
 use crate::cli::session::Cli;
-use crate::ops::addons::import::{ALL_OR_NOTHING, Dump, EMPTY_OR_PARTIAL};
+use crate::ops::addons::import::{ALL_OR_NOTHING, Dump};
 use crate::ops::{Outcome, refused, usage};
 
 /// How long the backup before an import may take to begin.
@@ -26,7 +25,7 @@ pub(in crate::cli) struct ImportArgs {
     name: String,
     /// An archive of `pg_dump -Fc` or SQL, with or without gzip; - for standard input
     file: PathBuf,
-    /// Back up the database, and drop all of its contents first. Without this flag, the database must have no tables
+    /// Back up the database, and replace all of its contents. Without this flag, the database must have no tables
     #[arg(long)]
     replace: bool,
     /// Skip the backups before and after the import
@@ -44,21 +43,16 @@ pub(super) async fn run(cli: &Cli, kind: AddonKind, args: ImportArgs) -> Outcome
     while !matches!(remote::next::<ImportEnd>(cli, &mut session).await?, Received::Ready(_)) {}
     let database = if no_backup { None } else { Some(app.addon(kind, &name).await?) };
     let (backs_up, is_attached) = database.map_or((false, false), |it| (it.has_backup_location(), it.attached));
-    // A failed import would leave neither the old data nor the new.
-    if replace && !backs_up && !no_backup && kind == AddonKind::MariaDb {
+    if replace && !backs_up && !no_backup {
         let why = format!("the installation has no backup location, so {name} was not replaced");
         return Err(refused(why).hint("export the database, and pass --no-backup"));
     }
     let before = if replace && backs_up { Some(back_up(cli, app, kind, &name).await?) } else { None };
-    let way_back = before.as_deref().map(|backup| restore_command(app.name(), (kind, &name), backup, is_attached));
-    if let Some((backup, command)) = before.as_ref().zip(way_back.as_ref()) {
+    if let Some(backup) = &before {
+        let command = restore_command(app.name(), (kind, &name), backup, is_attached);
         cli.say(&format!("Backup {backup} contains the current data of {name}. To restore it, run `{command}`"));
     }
-    if replace && !backs_up && !no_backup {
-        cli.say(&format!("warning: the installation has no backup location, so {name} is replaced without a backup"));
-    }
-    let imported = remote::attend(session, async |session| send(cli, kind, session, dump).await).await;
-    let imported = imported.map_err(|failure| with_way_back(failure, kind, way_back.as_deref()))?;
+    let imported = remote::attend(session, async |session| send(cli, session, dump).await).await?;
     let after = if backs_up { ask_for_backup(cli, app, kind, &name).await } else { None };
     let size = bko_base::quantity::size(imported.bytes);
     let json = json!({
@@ -74,20 +68,8 @@ fn restore_command(app: &str, (kind, name): (AddonKind, &str), backup: &str, is_
     format!("bko-install app {verb} restore {name} --backup {backup} --as {name}-restored{switch} --app {app}")
 }
 
-/// Adds the command that restores what a failed or interrupted import has dropped. PostgreSQL rolls that back itself.
-fn with_way_back(failure: Failure, kind: AddonKind, command: Option<&str>) -> Failure {
-    let Some(command) = command.filter(|_| kind == AddonKind::MariaDb) else { return failure };
-    let hint = failure.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
-    failure.hint(format!("{hint}to get back the data from before this import, run `{command}`"))
-}
-
 /// The dump is read, unpacked and checked on this machine, so the console holds no more of it than it passes on.
-async fn send(cli: &Cli, kind: AddonKind, session: &mut Session, dump: Dump) -> Outcome<ImportEnd> {
-    let (after_fault, after_loss) = if kind == AddonKind::MariaDb {
-        (EMPTY_OR_PARTIAL, EMPTY_OR_PARTIAL)
-    } else {
-        ("nothing was changed", ALL_OR_NOTHING)
-    };
+async fn send(cli: &Cli, session: &mut Session, dump: Dump) -> Outcome<ImportEnd> {
     let (input, mut chunks) = (session.input(), dump.chunks());
     let sent = async {
         while let Some(chunk) = chunks.try_next().await? {
@@ -106,9 +88,9 @@ async fn send(cli: &Cli, kind: AddonKind, session: &mut Session, dump: Dump) -> 
         }
     };
     tokio::select! {
-        Err(fault) = sent => Err(fault.hint(after_fault)),
+        Err(fault) = sent => Err(fault.hint("nothing was changed")),
         ended = ended => ended.map_err(|failure| {
-            if failure.hint.is_some() { failure } else { failure.hint(after_loss) }
+            if failure.hint.is_some() { failure } else { failure.hint(ALL_OR_NOTHING) }
         }),
     }
 }
@@ -154,22 +136,13 @@ async fn ask_for_backup(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -
 
 #[cfg(test)]
 mod tests {
-    use bko_base::error::Code;
-
     use super::*;
 
     #[test]
-    fn a_failed_replacement_of_a_mariadb_names_the_command_that_restores_its_data() {
+    fn the_way_back_switches_only_an_attached_database() {
         let command = |is_attached| restore_command("shop", (AddonKind::MariaDb, "db"), "20260301-020000", is_attached);
         let restore = "bko-install app mariadb restore db --backup 20260301-020000 --as db-restored";
         assert_eq!(command(true), format!("{restore} --switch --app shop"));
         assert_eq!(command(false), format!("{restore} --app shop"));
-
-        let hint = |kind, command| with_way_back(usage("bad dump").hint("fix it"), kind, command).hint.unwrap();
-        let way_back = "to get back the data from before this import, run `restore`";
-        assert_eq!(hint(AddonKind::MariaDb, Some("restore")), format!("fix it; {way_back}"));
-        assert_eq!([hint(AddonKind::MariaDb, None), hint(AddonKind::Postgres, Some("restore"))], ["fix it"; 2]);
-        let interrupted = with_way_back(Failure::silent(Code::Interrupted), AddonKind::MariaDb, Some("restore"));
-        assert_eq!(interrupted.hint.unwrap(), way_back);
     }
 }

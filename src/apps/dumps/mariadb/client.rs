@@ -128,8 +128,13 @@ impl Client {
         self.ask(&format!("ALTER DATABASE COMMENT '{literal}'")).map(drop)
     }
 
-    /// Drops all that the database holds, and its comment.
+    /// Drops all that the database holds, and its comment. Unlike `DROP DATABASE`, this statement obeys foreign keys.
     pub(super) fn empty(&self) -> anyhow::Result<()> {
-        self.ask(&format!("CREATE OR REPLACE DATABASE {OWNER}")).map(drop)
+        self.ask(&format!("SET foreign_key_checks = 0; CREATE OR REPLACE DATABASE {OWNER}")).map(drop)
+    }
+
+    /// Lets the server derive its default collation from the database's, as it does when it starts.
+    pub(super) fn follow_collation(&self) -> anyhow::Result<()> {
+        self.ask("CALL mysql.bko_follow_collation()").map(drop)
     }
 }

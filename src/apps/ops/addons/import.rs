@@ -1,4 +1,4 @@
-//! Loads a dump into a database, as it is read. PostgreSQL does that in one transaction. Shell.
+//! Loads a dump into a database, as it is read. The database gets either all of it or none of it. Shell.
 
 mod mysql;
 mod protocol;
@@ -8,13 +8,14 @@ mod session;
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
 use std::time::Duration;
 
+use bko_apps_addons_core::mariadb::START;
 use bko_apps_core::bindings::AddonKind;
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use kube::api::AttachParams;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use self::mysql::Translator;
@@ -26,12 +27,9 @@ use crate::ops::event::Event;
 use crate::ops::exec::Channels;
 
 /// The hint for an import whose end is not known.
-pub(crate) const ALL_OR_NOTHING: &str = "the import is one transaction, so the database has either all of the dump or none of it; check which, and \
-         try again if needed";
-/// The hint for an import into a MariaDB that has failed, or whose end is not known.
-pub(crate) const EMPTY_OR_PARTIAL: &str = "MariaDB cannot take back a part of an import, so the database is emptied \
-    again once a load has failed; fix the cause and import the dump again, with --replace if the database is \
-    not empty";
+pub(crate) const ALL_OR_NOTHING: &str =
+    "the database has either all of the dump or none of it; check which, and try again if needed";
+const HEARTBEAT: &str = include_str!("import/heartbeat.sh");
 const LOAD: &str = include_str!("import/import.sh");
 const LOAD_MARIADB: &str = include_str!("import/mariadb.sh");
 const CHUNK: usize = 64 << 10;
@@ -39,6 +37,8 @@ const CHUNK: usize = 64 << 10;
 const STRIDE: u64 = 64 << 20;
 /// How long the pod's last words may take, once the import has ended.
 const GRACE: Duration = Duration::from_secs(5);
+/// How long the pod may be silent. It prints a line each second, whatever the import waits for.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(40);
 
 type Input = Box<dyn Read + Send>;
 type Chunks = BoxStream<'static, Outcome<Bytes>>;
@@ -160,19 +160,8 @@ fn committed(chunks: Chunks, is_archive: bool, after_commit: &str) -> Chunks {
     chunks.chain(stream::iter((!is_archive).then(|| Ok(format!("\nCOMMIT;\n{after_commit}").into())))).boxed()
 }
 
-/// The same as [`load`]. Returns the bytes that were sent.
-pub async fn import(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<u64> {
-    Ok(load(ctx, server, dump, replace).await?.bytes)
-}
-
-/// Loads it, with its settings. With `replace`, all that the database holds is dropped first; without, it must have no
-/// table.
-pub async fn load(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<Imported> {
-    let is_archive = dump.is_archive;
-    load_chunks(ctx, server, dump.chunks(), is_archive, replace).await
-}
-
-/// The same for what [`Dump::chunks`] gives, here or on another machine.
+/// Loads what [`Dump::chunks`] gives, here or on another machine. With `replace`, the dump takes the place of all that
+/// the database holds; without, the database must have no table.
 pub(crate) async fn load_chunks(
     ctx: &Context,
     server: &Server,
@@ -180,25 +169,21 @@ pub(crate) async fn load_chunks(
     is_archive: bool,
     replace: bool,
 ) -> Outcome<Imported> {
-    let Exchange { sent, fault, answer, errors, has_ended } =
+    let Exchange { sent, fault, answer, errors, has_given_up } =
         exchange(ctx, server, chunks, is_archive, replace).await?;
     let Answer { is_committed, is_analyzed, notices, mut warnings } = answer;
-    if server.kind == AddonKind::MariaDb {
-        return match fault {
-            _ if is_committed => Ok(Imported { bytes: sent, warnings }),
-            Some(fault) => Err(fault.hint(EMPTY_OR_PARTIAL)),
-            None if has_ended => Err(failed("the import failed").hint(mysql::hint(&errors))),
-            None => Err(failed(format!("the connection to pod {} was lost", server.pod)).hint(EMPTY_OR_PARTIAL)),
-        };
-    }
+    let is_mariadb = server.kind == AddonKind::MariaDb;
     if !is_committed {
+        let hint = if is_mariadb { mysql::hint(&errors) } else { protocol::hint(&errors) };
         return Err(match fault {
             Some(fault) => fault.hint("nothing was changed"),
-            None if has_ended => failed("the import failed, and nothing was changed").hint(protocol::hint(&errors)),
-            None => failed(format!("the connection to pod {} was lost", server.pod)).hint(ALL_OR_NOTHING),
+            None if has_given_up => failed("the import failed, and nothing was changed").hint(hint),
+            None => {
+                failed(format!("pod {} has stopped, or the connection to it was lost", server.pod)).hint(ALL_OR_NOTHING)
+            }
         });
     }
-    if !is_analyzed {
+    if !is_analyzed && !is_mariadb {
         warnings.push("ANALYZE did not finish, so queries may be slow at first; run it in `app pg psql`".into());
     }
     notices.into_iter().for_each(|notice| ctx.emit(Event::Notice(notice)));
@@ -213,8 +198,8 @@ struct Exchange {
     fault: Option<Failure>,
     answer: Answer,
     errors: String,
-    /// Whether the script is known to have ended, or to have given up.
-    has_ended: bool,
+    /// Whether the script has ended by itself, or has said that it commits nothing. One that was killed may have committed just before.
+    has_given_up: bool,
 }
 
 async fn exchange(
@@ -224,20 +209,20 @@ async fn exchange(
     is_archive: bool,
     replace: bool,
 ) -> Outcome<Exchange> {
-    let (command, begin, chunks) = if server.kind == AddonKind::MariaDb {
-        let command = server.script(LOAD_MARIADB, vec![replace.to_string(), COMMITTED.into(), FAILED.into()]);
+    let (arguments, begin, chunks) = if server.kind == AddonKind::MariaDb {
+        let arguments = vec![LOAD_MARIADB.into(), replace.to_string(), COMMITTED.into(), FAILED.into(), START.into()];
         let end = format!("UNLOCK TABLES; SELECT '{COMMITTED}';\n");
-        (command, String::new(), committed(chunks, false, &end))
+        (arguments, String::new(), committed(chunks, false, &end))
     } else {
         let (format, after_commit) = (if is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
-        let command = server.script(LOAD, vec![format.into(), after_commit.clone(), FAILED.into()]);
-        (command, protocol::begin(replace), committed(chunks, is_archive, &after_commit))
+        let arguments = vec![LOAD.into(), format.into(), after_commit.clone(), FAILED.into()];
+        (arguments, protocol::begin(replace), committed(chunks, is_archive, &after_commit))
     };
     let params = AttachParams::default().container(&server.container).stdin(true);
     let Channels { mut stdin, stdout, stderr, status, connection: _connection, .. } =
-        Channels::open(ctx, &server.pod, Some(command), &params).await?;
+        Channels::open(ctx, &server.pod, Some(server.script(HEARTBEAT, arguments)), &params).await?;
     let (mut sent, mut fault, mut answer, mut errors) = (0, None, Answer::default(), String::new());
-    let given_up = CancellationToken::new();
+    let (given_up, heard) = (CancellationToken::new(), Notify::new());
     let status = {
         let feeding = async {
             let fed = given_up.run_until_cancelled(feed(ctx, &begin, chunks, &mut stdin, &mut sent));
@@ -249,15 +234,30 @@ async fn exchange(
         };
         let printed = |line: &str| if line == FAILED { given_up.cancel() } else { answer.read(line) };
         let said = |line: &str| {
-            errors.extend([line, "\n"]);
-            ctx.emit(Event::Detail(line.into()));
+            heard.notify_one();
+            if !line.is_empty() {
+                errors.extend([line, "\n"]);
+                ctx.emit(Event::Detail(line.into()));
+            }
         };
         tokio::select! {
             () = feeding => None,
             _ = async { tokio::join!(lines(stdout, printed), lines(stderr, said)) } => status.await.ok(),
+            () = silence(&heard) => None,
         }
     };
-    Ok(Exchange { sent, fault, answer, errors, has_ended: status.is_some() || given_up.is_cancelled() })
+    let has_ended = status.is_some_and(|status| status.status.as_deref() == Some("Success"));
+    Ok(Exchange { sent, fault, answer, errors, has_given_up: has_ended || given_up.is_cancelled() })
+}
+
+/// Returns once nothing was heard for [`HEARTBEAT_TIMEOUT`]. It counts seconds instead of waiting for a deadline, so a
+/// command that was suspended first reads what has arrived meanwhile.
+async fn silence(heard: &Notify) {
+    let mut seconds = 0;
+    while seconds < HEARTBEAT_TIMEOUT.as_secs() {
+        let is_heard = tokio::time::timeout(Duration::from_secs(1), heard.notified()).await.is_ok();
+        seconds = if is_heard { 0 } else { seconds + 1 };
+    }
 }
 
 async fn feed(
@@ -319,6 +319,19 @@ mod tests {
         assert!(sent(gzip.clone()) == (format!("{sql}\n\nCOMMIT;\nafter"), false));
         let (part, has_failed) = sent(gzip[..gzip.len() - 4].to_vec());
         assert!(has_failed && part.starts_with("INSERT") && !part.contains("COMMIT"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_silent_pod_ends_the_wait() {
+        let (heard, start) = (Notify::new(), tokio::time::Instant::now());
+        let beats = async {
+            for _ in 0..100 {
+                tokio::time::sleep(HEARTBEAT_TIMEOUT / 2).await;
+                heard.notify_one();
+            }
+        };
+        tokio::join!(beats, silence(&heard));
+        assert_eq!(start.elapsed().as_secs() / HEARTBEAT_TIMEOUT.as_secs(), 51);
     }
 
     #[test]

@@ -4,16 +4,17 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use anyhow::Result;
+use bko_apps_addons_core::mariadb::START;
 use bko_testkit::DEADLINE;
 use bko_testkit::process::Process;
 
-use super::job::{Job, NOBODY, Servers, sh};
+use super::job::{Job, MARIADB, NOBODY, Servers, sh};
 
 const PASSWORD: &str = "hush0123456789abcdef";
 
 pub(crate) struct MariaDb {
     pub(crate) folder: String,
-    process: Process,
+    pub(crate) process: Process,
 }
 
 impl MariaDb {
@@ -22,8 +23,8 @@ impl MariaDb {
         let folder = format!("/run/dumps/{name}");
         sh(&format!("install -d -o {NOBODY} {folder}")).await?;
         let mut command = Command::new("sh");
-        command.args(["-c", include_str!("../../../../src/apps/addons/core/mariadb/start.sh")]);
-        command.current_dir(&folder).uid(NOBODY).gid(NOBODY).env_clear().env("PATH", "/usr/bin:/usr/sbin");
+        command.args(["-c", START]);
+        command.current_dir(&folder).uid(NOBODY).gid(NOBODY).env_clear().env("PATH", format!("{MARIADB}/bin:/usr/bin"));
         command.env("DATA", format!("{folder}/data")).env("SOCKET", format!("{folder}/socket")).env("TMPDIR", &folder);
         command.env("MYSQL_PWD", PASSWORD).env("SETTINGS", "--skip-networking --innodb-buffer-pool-size=128M");
         let server = Self { folder, process: Process::spawn(name, command)? };
@@ -33,7 +34,7 @@ impl MariaDb {
 
     /// Runs a script with the variables of the server's container. `$LOGIN` has the arguments for a client.
     pub(crate) async fn shell(&self, script: &str) -> Result<String> {
-        let variables = format!("export SOCKET={}/socket MYSQL_PWD={PASSWORD}", self.folder);
+        let variables = format!("export DATA={0}/data SOCKET={0}/socket MYSQL_PWD={PASSWORD}", self.folder);
         sh(&format!("{variables}; export LOGIN=\"--no-defaults --socket=$SOCKET --skip-ssl --user=app\"\n{script}"))
             .await
     }
@@ -51,7 +52,11 @@ impl MariaDb {
         Ok(job)
     }
 
-    pub(crate) fn stop(self) -> Result<()> {
-        self.process.kill()
+    /// Kills the start script and the server, as the end of their container does.
+    pub(crate) fn stop(&self) -> Result<()> {
+        self.process.kill()?;
+        let server = std::fs::read_to_string(format!("{}/socket.pid", self.folder))?;
+        Command::new("sh").args(["-c", "kill -s KILL $0", server.trim()]).status()?;
+        Ok(())
     }
 }

@@ -1,8 +1,8 @@
 //! WordPress with php-fpm, nginx and MariaDB.
 
 use anyhow::{Result, ensure};
-use bko_testkit::load_balancer;
 use bko_testkit::story::Story;
+use bko_testkit::{eventually, load_balancer};
 use serde_json::json;
 
 use super::stack::Stack;
@@ -19,7 +19,23 @@ pub(super) async fn story(blog: Stack<'_>) -> Result<()> {
     all([
         blog.stage("every service is kept, and started in order", has_every_service(blog)).await,
         blog.stage("Chromium publishes a post with a picture", published).await,
+        blog.stage("an import whose server is killed ends, and changes nothing", a_killed_import(blog)).await,
     ])
+}
+
+/// The input is endless, so some of it is unread when the container dies.
+async fn a_killed_import(blog: Stack<'_>) -> Result<()> {
+    let (node, namespace) = (&blog.world.node, blog.namespace());
+    let dump = "echo 'CREATE TABLE part (n int); DO SLEEP(3600);'; yes 'DO 1;'";
+    let words = format!("mariadb import db - --replace --no-backup < <({dump})");
+    let kill = async {
+        let look = ["sh", "-c", "ls $DATA.importing/data/app/part.frm"];
+        eventually("a part is loaded", async || node.exec(&namespace, "db-mariadb-0", look).await).await?;
+        node.kill(&namespace, "db-mariadb-0", "mariadb").await
+    };
+    tokio::try_join!(blog.app(1, &words), kill)?;
+    eventually("the database answers", async || blog.app(0, "mariadb shell db -- -e 'DO 1'").await).await?;
+    a_reader_finds_the_post(blog).await
 }
 
 pub(super) async fn a_reader_finds_the_post(blog: Stack<'_>) -> Result<()> {

@@ -126,12 +126,13 @@ pub(super) async fn a_failed_backup_stops_it(world: &World, s3: &S3) -> Result<(
     Ok(())
 }
 
-pub(super) async fn without_a_location_it_warns(world: &World) -> Result<()> {
+pub(super) async fn without_a_location_it_refuses(world: &World) -> Result<()> {
     exits(world, 0, "", &world.init_line(&format!("{SMALL} --set backup.url= --confirm-prune"))).await?;
     eventually("the database says that it has no location", async || {
         let database = world.object(APP, "postgres/db").await?;
         mentions(text(&condition(&database, "Backups")["reason"]), &["NoPlace"])
     })
     .await?;
-    mentions(&import(world, 0, "other.sql --replace").await?, &["replaced without a backup", "Imported"])
+    mentions(&import(world, 5, "other.sql --replace").await?, &["no backup location", "--no-backup"])?;
+    mentions(&import(world, 0, "other.sql --replace --no-backup").await?, &["Imported"])
 }

@@ -3,12 +3,14 @@
 //! In: the dump. Out: the same lines, so that the server's errors name lines of the dump, or what cannot be imported.
 //! Texts, names and comments are never changed.
 
+mod collations;
 mod rules;
 #[cfg(test)]
 mod tests;
 
 use std::io::{BufRead, Read as _};
 
+use self::collations::Collations;
 use self::rules::Rules;
 
 /// The longest statement in bytes. It is held in memory twice.
@@ -39,6 +41,7 @@ pub(super) struct Translator {
     /// Whether the dump's first comment promises a last one that has not come yet.
     awaits_last_line: bool,
     rules: Rules,
+    collations: Collations,
 }
 
 impl Translator {
@@ -134,6 +137,10 @@ impl Translator {
     }
 
     fn end_statement(&mut self, delimiter: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+        // They share the statement's line, so that the numbers of lines stay those of the dump.
+        for statement in self.collations.before(&self.code) {
+            out.extend([statement.as_bytes(), delimiter].concat());
+        }
         if self.rules.apply(&self.statement, &self.code, out)? {
             out.extend(delimiter);
         }
@@ -164,6 +171,10 @@ fn is_line_comment(text: &[u8]) -> bool {
 pub(super) fn hint(errors: &str) -> &'static str {
     if errors.contains("the database is not empty") {
         "pass --replace to drop all that it holds, or import into a new database"
+    } else if errors.contains("too little space") || errors.contains("ERROR 1114 ") {
+        "enlarge the disk with `bko-install app mariadb update NAME --storage SIZE`, or import into a new database"
+    } else if errors.contains("ERROR 2013 ") || errors.contains("ERROR 2006 ") {
+        "the import may have run out of memory; choose a larger size with `bko-install app mariadb update NAME --size`"
     } else if errors.contains("ERROR 1064 ") {
         "MariaDB does not know the syntax in that line of the dump; common causes are an index on an expression or on \
          a JSON array, NOT NULL on a generated column, and the operators -> and ->>"

@@ -14,7 +14,9 @@ const BEGIN: &str = "BEGIN READ WRITE; SET client_min_messages = error; SELECT s
 const REFUSE_TABLES: &str = "DO $$BEGIN IF EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname !~ \
     '^(pg_|information_schema$)') THEN RAISE 'the database has tables' USING HINT = \
     'pass --replace to drop all that it holds, or import into a new database'; END IF; END$$;";
-const DROP_ALL: &str = "DROP OWNED BY CURRENT_USER CASCADE; CREATE SCHEMA IF NOT EXISTS public;";
+/// While this waits for a transaction of the app, the app's other queries wait behind it.
+const DROP_ALL: &str = "SET lock_timeout = '60s'; DROP OWNED BY CURRENT_USER CASCADE; RESET lock_timeout; \
+    CREATE SCHEMA IF NOT EXISTS public;";
 const SETTINGS: &str = include_str!("settings.sql");
 
 /// The line that comes before the dump.
@@ -68,6 +70,9 @@ impl Answer {
 pub(super) fn hint(errors: &str) -> &'static str {
     if errors.contains("permission denied to create extension") || errors.contains("\" is not available") {
         return "first add that extension to the database with `bko-install app pg update NAME --extension EXTENSION`";
+    }
+    if errors.contains("due to lock timeout") {
+        return "a backup or a long transaction is using the database; wait for it to end, or stop the app";
     }
     let is_in_function = errors.lines().any(|line| line.starts_with("CONTEXT:") && line.contains(" function "));
     if is_in_function && errors.contains("does not exist") {

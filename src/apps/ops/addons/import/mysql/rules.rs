@@ -16,7 +16,6 @@ struct Patterns {
     /// The name in the statements with which a dump changes the default collation for a routine.
     altered_database: Regex,
     definer: Regex,
-    collation: Regex,
     /// A comment that MySQL 8 runs, and that MariaDB would skip without a word.
     of_mysql_8: Regex,
 }
@@ -33,7 +32,6 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
         chosen_database: pattern(&format!(r"{start}USE\b\s*({name})")),
         altered_database: pattern(&format!(r"{start}ALTER\s+DATABASE\s+((?:`_*`)+)")),
         definer: pattern(&format!(r"\bDEFINER\s*=\s*(?:{name})\s*@\s*(?:{name})")),
-        collation: pattern(r"\butf8mb4_0900_(ai_ci|as_ci|as_cs|bin)\b"),
         of_mysql_8: pattern(r"/\*!8\d{4}\s*(.*?)\s*\*/"),
     }
 });
@@ -77,15 +75,6 @@ fn edits(statement: &[u8], code: &[u8]) -> Result<Vec<(Range<usize>, String)>, S
     let altered = PATTERNS.altered_database.captures(code).and_then(|found| found.get(1));
     let removed = PATTERNS.definer.find_iter(code).chain(altered);
     let mut edits = Vec::from_iter(removed.map(|found| (found.range(), String::new())));
-    for found in PATTERNS.collation.captures_iter(code) {
-        let (Some(whole), Some(kind)) = (found.get(0), found.get(1)) else { continue };
-        // Like those of MySQL 8, these do not ignore trailing spaces.
-        let collation = match String::from_utf8_lossy(kind.as_bytes()).to_ascii_lowercase().as_str() {
-            "bin" => "utf8mb4_nopad_bin".to_owned(),
-            kind => format!("utf8mb4_uca1400_nopad_{kind}"),
-        };
-        edits.push((whole.range(), collation));
-    }
     for found in PATTERNS.of_mysql_8.captures_iter(code) {
         let (Some(whole), Some(clause)) = (found.get(0), found.get(1)) else { continue };
         let replacement = match &statement[whole.range()] {

@@ -11,14 +11,30 @@ fn what_only_mysql_or_its_administrator_can_run_is_translated() {
     for (dump, wanted) in [
         ("SET @@GLOBAL.GTID_PURGED=/*!80000 '+'*/ 'a:1,\nb:2';\nSET @@SESSION.SQL_LOG_BIN= 0;DO 1;", "\n\nDO 1;"),
         ("\u{feff}/*!40000 DROP DATABASE `a`*/;CREATE DATABASE a;USE `a`;use a;DO 1;", "DO 1;"),
-        ("ALTER DATABASE `a` COLLATE utf8mb4_0900_bin;", "ALTER DATABASE  COLLATE utf8mb4_nopad_bin;"),
-        ("CREATE TABLE t () COLLATE=utf8mb4_0900_ai_ci;", "CREATE TABLE t () COLLATE=utf8mb4_uca1400_nopad_ai_ci;"),
+        ("ALTER DATABASE `a` COLLATE utf8mb4_bin;", "ALTER DATABASE  COLLATE utf8mb4_bin;"),
         ("/*!50013 DEFINER=`a``b`@`%` SQL SECURITY DEFINER */;", "/*!50013  SQL SECURITY DEFINER */;"),
         ("DELIMITER $$\nCREATE DEFINER='a'@h EVENT; x$$", "DELIMITER $$\nCREATE  EVENT; x$$"),
         ("x /*!80023 INVISIBLE */, KEY (x) /*!80000 INVISIBLE */;", "x INVISIBLE, KEY (x) IGNORED;"),
     ] {
         assert_eq!(translate(dump).unwrap(), wanted);
     }
+}
+
+#[test]
+fn the_database_gets_the_collation_that_the_dump_declares_or_else_that_of_most_tables() {
+    let defaults = |dump: &str| {
+        let sql = translate(dump).unwrap();
+        assert_eq!(sql.lines().count(), dump.lines().count());
+        Vec::from_iter(sql.split(';').filter_map(|one| one.strip_prefix("ALTER DATABASE ")).map(String::from))
+    };
+    let table = |options: &str| format!("CREATE TABLE t (\na text COLLATE ascii_bin) {options};\n");
+    let (old, new) = (table("DEFAULT CHARSET=latin1"), table("CHARSET=utf8mb4 COLLATE=utf8mb4_0900_ai_ci"));
+    assert_eq!(defaults(&[&*old, &new, &new, &old].concat()), ["CHARACTER SET latin1", "COLLATE utf8mb4_0900_ai_ci"]);
+    let declared = "CREATE DATABASE `a` /*!40100 DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin */;\n";
+    assert_eq!(defaults(&format!("{declared}{new}")), ["COLLATE utf8mb4_bin"]);
+    assert_eq!(defaults(&format!("ALTER DATABASE COLLATE utf8mb4_bin;\n{new}")), ["COLLATE utf8mb4_bin"]);
+    assert_eq!(defaults(&table("COMMENT='COLLATE=x'")), [""; 0]);
+    assert!(translate(&new).unwrap().ends_with(&new[..new.len() - 1]), "the names of MySQL 8 are kept");
 }
 
 #[test]

@@ -2,13 +2,15 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use bko_apps_core::api::{App, label};
+use bko_apps_core::api::{App, RESTORED, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::Disk;
 use bko_apps_core::{claims, preview, project};
 use bko_apps_metrics::samples::Samples;
+use bko_base::condition;
 use bko_workload::fields::MetadataExt as _;
 use kube::core::ObjectMeta;
 
@@ -93,11 +95,49 @@ impl Observed {
         }
     }
 
+    /// Whether a database is still being filled from a backup, after which its app may switch to it.
+    fn is_being_restored(&self, namespace: &str, (kind, name): (DataKind, &str)) -> bool {
+        let mariadbs = Vec::from_iter(self.objects.mariadbs.iter().map(|one| Arc::new(one.as_database())));
+        let all = if kind == DataKind::MariaDb { &mariadbs } else { &self.objects.databases };
+        all.iter().any(|one| {
+            let is_it = one.metadata.namespace() == namespace && one.metadata.name() == name;
+            let is_done = one.status.as_ref().is_some_and(|it| condition::is_true(&it.addon.conditions, RESTORED));
+            is_it && one.spec.recovery.is_some() && !is_done
+        })
+    }
+
+    fn data_key(&self, app: &App, (kind, name): (DataKind, &str)) -> Key {
+        let (project, verb) = (app.metadata.name(), kind.verb());
+        let is_attached = app.spec.bindings.iter().any(|it| it.addon_kind() == kind.addon() && it.name == name);
+        let group = match kind {
+            DataKind::Postgres | DataKind::MariaDb
+                if self.is_being_restored(app.metadata.namespace(), (kind, name)) =>
+            {
+                return Key::new("databases", Some(project), name);
+            }
+            // After a switch, only the old database has the writes since the time of the restore.
+            DataKind::Postgres | DataKind::MariaDb if !is_attached => {
+                let command = format!(
+                    "bko-install app {verb} backup {name} -a {project} && \
+                     bko-install app {verb} delete {name} --delete-data -a {project}"
+                );
+                return Key::new("unused-databases", Some(project), name).freed_by(command);
+            }
+            DataKind::Postgres | DataKind::MariaDb => "databases",
+            DataKind::Volume => "volumes",
+            DataKind::Redis => "redis",
+            DataKind::ObjectBucket => "buckets",
+        };
+        let advice =
+            if kind == DataKind::Postgres { "  # then TRUNCATE or DROP TABLE; DELETE frees nothing" } else { "" };
+        Key::new(group, Some(project), name).freed_by(claims::cleanup_command(project, kind, name) + advice)
+    }
+
     fn claim_key(&self, namespace: &str, claim: &str) -> Key {
         let sample = self.samples.claims.get(&format!("{namespace}/{claim}"));
         let labelled = sample.and_then(|sample| claims::owner_by_labels(&sample.labels));
         self.key(namespace, claim, |app| match labelled.or_else(|| claims::owner_by_name(claim)) {
-            Some(owner) if self.exists(namespace, owner) => data_key(app, owner),
+            Some(owner) if self.exists(namespace, owner) => self.data_key(app, owner),
             // A name alone does not prove that the claim is left from a deleted volume or add-on.
             Some((kind, _)) if sample.is_some_and(|sample| sample.labels.contains_key(own_label(kind))) => {
                 let command = format!("kubectl -n {namespace} delete pvc {claim}");
@@ -109,7 +149,7 @@ impl Observed {
 
     fn pod_key(&self, namespace: &str, pod: &str, labels: &BTreeMap<String, String>) -> Key {
         self.key(namespace, pod, |app| match claims::owner_by_labels(labels) {
-            Some(owner) if self.exists(namespace, owner) => data_key(app, owner),
+            Some(owner) if self.exists(namespace, owner) => self.data_key(app, owner),
             _ if labels.contains_key(label::BUILD) => {
                 Key::new("builds", Some(app.metadata.name()), app.metadata.name())
             }
@@ -138,7 +178,7 @@ impl Observed {
         for bucket in &self.objects.buckets {
             let bytes = bucket.status.as_ref().and_then(|status| u64::try_from(status.bytes?).ok());
             let (namespace, name) = (bucket.metadata.namespace(), bucket.metadata.name());
-            add(self.key(namespace, name, |app| data_key(app, (DataKind::ObjectBucket, name))), on_disk(bytes));
+            add(self.key(namespace, name, |app| self.data_key(app, (DataKind::ObjectBucket, name))), on_disk(bytes));
             in_buckets = in_buckets.saturating_add(bytes.unwrap_or(0));
         }
         for ((namespace, name), used) in self.claims() {
@@ -199,23 +239,6 @@ impl Observed {
 /// The label that the platform itself puts on the claims of a kind.
 fn own_label(kind: DataKind) -> &'static str {
     kind.addon().map_or(label::VOLUME, |addon| addon.label())
-}
-
-fn data_key(app: &App, (kind, name): (DataKind, &str)) -> Key {
-    let project = app.metadata.name();
-    let is_attached = app.spec.bindings.iter().any(|it| it.addon_kind() == kind.addon() && it.name == name);
-    let group = match kind {
-        DataKind::Postgres | DataKind::MariaDb if !is_attached => {
-            let command = format!("bko-install app {} delete {name} --delete-data -a {project}", kind.verb());
-            return Key::new("unused-databases", Some(project), name).freed_by(command);
-        }
-        DataKind::Postgres | DataKind::MariaDb => "databases",
-        DataKind::Volume => "volumes",
-        DataKind::Redis => "redis",
-        DataKind::ObjectBucket => "buckets",
-    };
-    let advice = if kind == DataKind::Postgres { "  # then TRUNCATE or DROP TABLE; DELETE frees nothing" } else { "" };
-    Key::new(group, Some(project), name).freed_by(claims::cleanup_command(project, kind, name) + advice)
 }
 
 fn used_bytes(disk: &Disk) -> u64 {

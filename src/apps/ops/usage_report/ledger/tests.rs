@@ -119,3 +119,16 @@ fn the_log_store_counts_with_the_platform() {
     let UsageAmounts { disk_bytes, memory_bytes, reserved_memory_bytes } = item.amounts;
     assert_eq!([disk_bytes, memory_bytes, reserved_memory_bytes], [Some(9), Some(30), Some(48)]);
 }
+
+#[test]
+fn an_unused_database_is_backed_up_before_its_deletion_and_one_being_restored_gets_no_advice() {
+    let advice = |observed: &Observed| {
+        let item = account(observed, Vec::new()).items.into_iter().find(|item| item.name == "old").unwrap();
+        (item.kind, item.command)
+    };
+    let mut observed = server();
+    let want = "bko-install app pg backup old -a shop && bko-install app pg delete old --delete-data -a shop";
+    assert_eq!(advice(&observed), ("unused-databases".into(), Some(want.into())));
+    Arc::make_mut(&mut observed.objects.databases[1]).spec.recovery = from_value(&json!({"from": "db"})).unwrap();
+    assert_eq!(advice(&observed), ("databases".into(), None));
+}

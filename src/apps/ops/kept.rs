@@ -17,7 +17,7 @@ use bko_apps_core::switches::earlier_bindings;
 use bko_apps_core::{preview, project};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use schemars::JsonSchema;
@@ -36,6 +36,9 @@ pub(crate) const CREATED_AT: &str = "shpyrd.io/created-at";
 /// An App's time of creation has whole seconds, and the project's audit trail begins there. After this pause, every
 /// entry of the app before it is earlier.
 const CREATION_PAUSE: Duration = Duration::from_secs(1);
+
+/// `create` makes the namespace before the App. For this long, a namespace that has had no App may still get its first.
+const CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// A project whose app is destroyed, and whose data is kept.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -91,10 +94,18 @@ pub(crate) fn among<'a>(
     has_app: impl Fn(&str, &str) -> bool,
     caller: Option<&Caller>,
 ) -> Vec<KeptProject> {
-    let projects = namespaces.into_iter().filter_map(|namespace| KeptProject::of(namespace, caller));
+    let now = timestamp();
+    let settled = namespaces.into_iter().filter(|namespace| !is_being_created(namespace, now));
+    let projects = settled.filter_map(|namespace| KeptProject::of(namespace, caller));
     let mut kept = Vec::from_iter(projects.filter(|project| !has_app(&project.namespace, &project.name)));
     kept.sort_by(|one, other| one.name.cmp(&other.name));
     kept
+}
+
+/// Whether a namespace may be waiting for its App.
+fn is_being_created(namespace: &Namespace, now: Timestamp) -> bool {
+    let created = namespace.metadata.creation_timestamp.as_ref();
+    !has_had_app(namespace) && created.is_some_and(|created| now.duration_since(created.0) < CREATION_TIMEOUT)
 }
 
 /// All kept projects of the cluster.
@@ -262,4 +273,22 @@ pub(crate) fn destroyed_at(namespace: &Namespace) -> Option<Timestamp> {
 pub(crate) async fn cluster_id(client: Client) -> Outcome<String> {
     let namespaces = Api::<Namespace>::all(client);
     Ok(ask("read namespace kube-system", namespaces.get("kube-system")).await?.uid().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_that_is_about_to_get_its_app_is_not_listed() {
+        let listed = |minutes: i64, annotations: serde_json::Value| {
+            let created = Time(timestamp() - SignedDuration::from_mins(minutes));
+            let metadata = json!({
+                "name": "app-shop", "labels": {label::APP: "shop"}, "annotations": annotations, "creationTimestamp": created,
+            });
+            let namespace: Namespace = bko_base::json::from_value(&json!({"metadata": metadata})).unwrap();
+            among([&namespace], |_, _| false, None).len()
+        };
+        assert_eq!([listed(0, json!({})), listed(0, json!({HAD_APP: "true"})), listed(11, json!({}))], [0, 1, 1]);
+    }
 }

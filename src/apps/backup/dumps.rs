@@ -217,11 +217,25 @@ impl Chosen {
     }
 }
 
-/// The time of a database's verified dump, if the archive has one.
-pub(super) async fn archived_at(contents: &dyn Contents, project: &str, database: &DataObject) -> Option<Timestamp> {
-    let seed = objects::seed(objects::of_project(contents.objects(), project))?;
+/// The time of the dump that a database will be restored from, and whether the backup location could be searched for it.
+pub(super) async fn newest_at(
+    restore: &Restore<'_>,
+    project: &str,
+    database: &DataObject,
+) -> Option<(Timestamp, bool)> {
+    let seed = objects::seed(objects::of_project(restore.contents.objects(), project))?;
     let folder = database.dump_folder(&project::namespace(project), &seed);
-    for held in contents.data().iter().filter(|held| held.name.starts_with(&folder)) {
+    let archived = archived_at(restore.contents, &folder).await;
+    let Some(location) = restore.contents.location() else { return archived.map(|time| (time, false)) };
+    match async { location.below(&folder)?.backups().await }.await {
+        Ok(stored) => stored.iter().filter_map(Backup::record).map(begun).chain(archived).max().map(|it| (it, true)),
+        Err(_) => archived.map(|time| (time, false)),
+    }
+}
+
+/// The time of the verified dump that the archive has of this folder.
+async fn archived_at(contents: &dyn Contents, folder: &str) -> Option<Timestamp> {
+    for held in contents.data().iter().filter(|held| held.name.starts_with(folder)) {
         let Some(name) = held.name.strip_suffix(RECORD) else { continue };
         // The step that puts a dump back says why its record cannot be read.
         let Ok((_, record)) = record(contents, name).await else { continue };

@@ -47,8 +47,15 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
     for (project, object) in objects().filter(|_| restore.waits) {
         let Some(database) = DataObject::decode(object)?.filter(needs_dump) else { continue };
         let what = format!("the {}", database.describe(project));
-        let line = match dumps::archived_at(contents, project, &database).await {
-            Some(created) => format!("restore {what}; the archive has its data {}", dumps::dated(created)),
+        let has_log = database.status.log.last_good_base.is_some();
+        let or_log = if has_log { ", or from its write-ahead log if that reaches further" } else { "" };
+        let line = match dumps::newest_at(restore, project, &database).await {
+            Some((created, true)) => format!("restore {what} from its dump {}{or_log}", dumps::dated(created)),
+            Some((created, false)) => format!(
+                "restore {what} from the newest backup in the location, which cannot be read yet; the archive has its \
+                 data {}",
+                dumps::dated(created)
+            ),
             None => format!(
                 "restore {what} from its write-ahead log or a later dump, because the archive has no verified \
                      dump of it; without either, an app that uses it stays on hold"

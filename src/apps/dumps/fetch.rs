@@ -43,7 +43,8 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let place = job.place()?;
     let backups = place.backups().await?;
     let dumped = backups.iter().find(|backup| fits(backup, &job.order)).map(|backup| backup.created);
-    let Source::Dump { remark } = gather::for_restore(job, dumped).await? else { return Ok(None) };
+    let with_rows = newest_with_rows(&backups, &job.order);
+    let Source::Dump { remark } = gather::for_restore(job, dumped, with_rows.clone()).await? else { return Ok(None) };
     let (record, warning) = match (choose(&backups, &job.order), &remark) {
         (Err(_), Some(remark)) if is_empty(&backups) => bail!("{remark}, and there is no dump"),
         (Err(mut failure), Some(remark)) => {
@@ -62,10 +63,22 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let bytes = copied.map_err(|error| Failure::from_error(error.as_ref()).of_backup(&name))?.size;
     let hint = (!about.is_proved && !job.order.skips_errors).then(|| ways_out(&backups, &name, &job.order));
     let mut report = Report { name, bytes, proof: about.proof, warning, ..Report::default() };
+    if let Some(other) = with_rows.filter(|_| report.proof.rows == 0) {
+        warn(&mut report, format!("that backup has no rows, but {other}"));
+    }
     if let Some(remark) = remark {
         warn(&mut report, format!("{remark}, so the database has the rows of that dump"));
     }
     Ok(Some(Chosen { report, settings: about.settings, hint }))
+}
+
+/// Names the newest dump that has rows, for a restore that names no backup and turns out to be empty.
+fn newest_with_rows(backups: &[Backup], order: &Order) -> Option<String> {
+    backups.iter().filter(|backup| order.name.is_none() && fits(backup, order)).find_map(|backup| {
+        let (name, proof) = (short(&backup.name), About::parse(&backup.record()?.about).ok()?.proof);
+        (proof.rows > 0)
+            .then(|| format!("the backup {name} has {}, and `--backup {name}` restores it", proof.contents()))
+    })
 }
 
 fn short(file: &str) -> &str {

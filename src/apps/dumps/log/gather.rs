@@ -77,8 +77,12 @@ async fn arrival(job: &Job<'_>, place: &Place, base: &Base) -> anyhow::Result<St
 }
 
 /// For the step `fetch`: takes the log if the order allows that, and if it comes as close to the wanted time as the dump
-/// of the time `dumped`.
-pub(crate) async fn for_restore(job: &Job<'_>, dumped: Option<Timestamp>) -> anyhow::Result<Source> {
+/// of the time `dumped`. `with_rows` names a dump that is not empty.
+pub(crate) async fn for_restore(
+    job: &Job<'_>,
+    dumped: Option<Timestamp>,
+    with_rows: Option<String>,
+) -> anyhow::Result<Source> {
     if job.order.log.is_none() || job.order.name.is_some() {
         return Ok(Source::Dump { remark: None });
     }
@@ -103,7 +107,11 @@ pub(crate) async fn for_restore(job: &Job<'_>, dumped: Option<Timestamp>) -> any
     let later = later.map(|later| {
         format!("the write-ahead log continues to {later}, but only after a gap that no base backup covers")
     });
-    Fetched { base, end, until, warnings: unproved.into_iter().chain(later).collect() }.write(job)?;
+    let predecessor = stored.predecessor_until(&base).map(|until| {
+        format!("the log of an earlier server of this name reaches {until:.0}, and `--to {until:.0}` restores it")
+    });
+    let if_empty = predecessor.into_iter().chain(with_rows).collect();
+    Fetched { base, end, until, warnings: unproved.into_iter().chain(later).collect(), if_empty }.write(job)?;
     Ok(Source::Log)
 }
 

@@ -62,6 +62,8 @@ pub(super) struct Fetched {
     /// The time that it reaches.
     pub(super) until: Timestamp,
     pub(super) warnings: Vec<String>,
+    /// Where older data is, in case this log leads to a database without rows.
+    pub(super) if_empty: Vec<String>,
 }
 
 impl Fetched {

@@ -46,7 +46,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
 }
 
 fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Chosen> {
-    let (Fetched { base, end, until, mut warnings }, wanted) = (fetched, job.order.not_after);
+    let (Fetched { base, end, until, mut warnings, if_empty }, wanted) = (fetched, job.order.not_after);
     let (file, recipients) = (job.file(), [job.identity()?.recipient()]);
     let recovery = Recovery { job, base: &base, file: &file, taken: None };
     let work = |database: &Database| {
@@ -54,6 +54,9 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
         anyhow::Ok((taken, emptied(database)?))
     };
     let ((taken, emptied), is_passed) = recovery.at(wanted, end, work)?;
+    if taken.counts.proof(taken.version).rows == 0 && !if_empty.is_empty() {
+        warnings.insert(0, format!("the restored database has no rows, but {}", if_empty.join("; ")));
+    }
     warnings.extend(emptied);
     let instant = wanted.filter(|wanted| is_passed || *wanted <= until).unwrap_or(until);
     if let Some(wanted) = wanted.filter(|wanted| *wanted != instant) {

@@ -120,8 +120,21 @@ fn choose(backups: &[Backup], order: &Order) -> anyhow::Result<Chosen> {
     };
     let about = About::parse(&record.about).map_err(|why| anyhow!("the backup {name} cannot be used: {why}"))?;
     let (contents, unproved) = (about.saved.contents, warning.clone().filter(|_| !about.proved));
+    let emptied = (contents.count == 0 && order.name.is_none()).then(|| older_with_data(backups, backup, order.kind));
+    let warning = warning.into_iter().chain(emptied.flatten()).reduce(|first, next| format!("{first}; {next}"));
     let report = Report { name, contents, added: about.added, warning, unproved, ..Report::default() };
     Ok((about, report))
+}
+
+/// For a backup that is empty: the newest one before it that is not.
+fn older_with_data(backups: &[Backup], empty: &Backup, kind: Kind) -> Option<String> {
+    backups.iter().filter(|backup| backup.created < empty.created).find_map(|backup| {
+        let (name, contents) = (short(backup), About::parse(&backup.record()?.about).ok()?.saved.contents);
+        (contents.count > 0).then(|| {
+            let described = contents.describe(kind);
+            format!("that backup is empty, but the older backup {name} has {described}; `--backup {name}` restores it")
+        })
+    })
 }
 
 #[cfg(test)]
@@ -139,6 +152,18 @@ mod tests {
         let (about, digest) = (json!(About { saved, proved, ..About::default() }), Hasher::default().digest());
         let record = Record { format: 1, name: name.clone(), created, verified: created, digest, about };
         Backup { name, created, size: Some(0), state: State::Good(record) }
+    }
+
+    #[test]
+    fn an_empty_backup_names_the_newest_older_one_with_data() {
+        let mut all = [backup(4, true), backup(3, true), backup(2, true)];
+        if let State::Good(record) = &mut all[2].state {
+            record.about["contents"] = json!({"count": 7, "bytes": 9});
+        }
+        let warning = |order: Order| choose(&all, &order).unwrap().1.warning;
+        let want = "that backup is empty, but the older backup 2 has 7 files with 9 bytes; `--backup 2` restores it";
+        assert_eq!(warning(Order { keeps_data: true, ..Order::default() }).unwrap(), want);
+        assert_eq!(warning(Order { name: Some("4".into()), ..Order::default() }), None);
     }
 
     #[test]

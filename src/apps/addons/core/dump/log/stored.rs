@@ -98,6 +98,13 @@ impl Stored {
         replays.max_by_key(|replay| (replay.until.min(latest), replay.base.is_proved, replay.base.at))
     }
 
+    /// How far the log of the server before that of `base` reaches. A server that began on an empty disk has another
+    /// system identifier.
+    pub fn predecessor_until(&self, base: &Base) -> Option<Timestamp> {
+        let earlier = self.bases.iter().filter(|other| other.chain.system != base.chain.system && other.at < base.at);
+        earlier.filter_map(|other| Some(self.follow(other, |_| false)?.until)).max()
+    }
+
     fn newest(&self) -> Option<(&Chain, &Piece)> {
         let ends = self.chains.iter().filter_map(|(chain, pieces)| Some((chain, pieces.last()?)));
         ends.max_by_key(|(chain, piece)| (piece.until.max(chain.begun), **chain))
@@ -220,6 +227,14 @@ mod tests {
     fn a_log_that_could_not_be_replayed_is_a_gap() {
         let failed = Base { fails_since: Some(time(25)), ..base(1, 8, 35) };
         assert_eq!(spans(&stored(&WHOLE, vec![base(1, 0, 10), base(1, 4, 25), failed])), [(10, 25), (35, 60)]);
+    }
+
+    #[test]
+    fn a_server_that_began_empty_has_a_predecessor() {
+        let mut all = stored(&WHOLE, vec![base(1, 0, 10), base(1, 8, 35)]);
+        assert_eq!(all.predecessor_until(&all.bases[1]), None);
+        all.bases.push(Base { chain: Chain { system: 8, ..chain(70) }, ..base(70, 0, 75) });
+        assert_eq!(all.predecessor_until(&all.bases[2]), Some(time(60)));
     }
 
     #[test]

@@ -110,11 +110,6 @@ pub fn start_script(container: &Container) -> Option<&str> {
     container.command.as_ref()?.get(2).map(String::as_str)
 }
 
-/// The script of the readiness probe that [`listening`] gave a container.
-pub fn probe_script(container: &Container) -> Option<&str> {
-    container.readiness_probe.as_ref()?.exec.as_ref()?.command.as_ref()?.get(2).map(String::as_str)
-}
-
 /// The literal value of a container's environment variable.
 pub fn variable_value<'a>(container: &'a Container, name: &str) -> Option<&'a str> {
     container.env.as_ref()?.iter().find(|variable| variable.name == name)?.value.as_deref()

@@ -13,6 +13,8 @@ use bko_apps_addons_core::project::Project;
 use bko_apps_addons_core::unfilled;
 use bko_apps_core::api::{AddonStatus, BucketStatus, DeletionPolicy, ObjectBucket};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::data_loss::{self, Cause, DATA_LOST, REPLACING_DISK};
+use bko_base::condition;
 
 use self::store::Store;
 use crate::context::{Context, Stop};
@@ -57,11 +59,13 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
     browsers::check(&wanted.spec).map_err(|fault| State::failed("InvalidSpec", fault))?;
     let (store, secret) = (store(pass)?, pass.own_secret(&bucket::secret_name(wanted))?);
     let awaited = unfilled::state(wanted.spec.recovery.as_ref(), &status.addon.conditions);
+    let is_lost = data_loss::find(&status.addon.conditions).is_some();
     let found = match store.find().await? {
         Some(found) if status.bucket.is_none() && found.usage.objects > 0 && !has_key(pass, &store).await? => {
             return Err(bucket::of_another_project());
         }
         Some(found) => found,
+        None if status.bucket.is_some() && (awaited.is_none() || is_lost) => return Err(lost(pass, status)),
         None => {
             let made = store.create().await?;
             status.measured_at = None;
@@ -75,6 +79,7 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
             made
         }
     };
+    status.addon.conditions.retain(|condition| condition.type_ != DATA_LOST);
     let key = store.grant(&found, secret.and_then(Key::of)).await?;
     store.limit(&found, &key, &wanted.spec).await?;
     let origins = browsers::origins(&wanted.spec, pass.project.app.as_ref(), pass.config);
@@ -85,6 +90,19 @@ async fn serve(pass: &mut Pass<'_>, wanted: &ObjectBucket, status: &mut BucketSt
     bucket::publish(pass, wanted, status, &key, store.endpoint())?;
     bucket::measure(status, found.usage, wanted.metadata.generation, pass.now);
     Ok(awaited.unwrap_or(State::new(Phase::Ready, "Ready", "the bucket is accessible with its key")))
+}
+
+/// The state of a bucket that Garage has forgotten. After a person's answer, the next pass makes it like a new one.
+fn lost(pass: &Pass<'_>, status: &mut BucketStatus) -> State {
+    if data_loss::is_answered(pass.metadata, &status.addon.conditions) {
+        data_loss::start_over(&mut status.addon.conditions);
+        (status.bucket, status.bytes, status.objects) = (None, None, None);
+        return State::new(Phase::Pending, REPLACING_DISK, "the bucket is being created again");
+    }
+    let loss = Cause::Wiped.condition(pass.kind.into(), pass.app(), pass.name, pass.now);
+    let state = State::failed(DATA_LOST, &loss.message);
+    condition::set(&mut status.addon.conditions, loss);
+    state
 }
 
 /// Whether the project has kept a key of the bucket. A later project of its name has none.

@@ -53,7 +53,7 @@ pub(super) enum SharedVerb {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Start an add-on empty after its restore failed, so that the app can start
+    /// Start an add-on empty after its disk was lost or its restore failed, so that the app can start
     AcceptEmpty(AcceptArgs),
 }
 

@@ -40,7 +40,7 @@ pub(super) enum DataVerb {
 pub(super) struct RestoreArgs {
     /// The volume or add-on that was backed up. It may have been deleted since
     name: String,
-    /// The name of the new volume or add-on
+    /// The name of the new volume or add-on, or the same name if its disk was wiped or replaced
     #[arg(long = "as", value_name = "NEW")]
     new: String,
     /// Restore the newest verified backup up to this time, such as 2026-03-01T14:30:00Z or "2 days ago"
@@ -178,6 +178,9 @@ impl RestoreArgs {
             }
         };
         let origin = data.restored.as_deref().unwrap_or_default();
+        if new == name {
+            return cli.print(&data, &format!("{kind} {name} has its data again: {origin}."));
+        }
         cli.print(&data, &format!("Created {kind} {new}: {origin}.\nTo switch the app to it, {switch}."))
     }
 }
@@ -198,8 +201,8 @@ impl AcceptArgs {
     pub(super) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
         let (Self { name, confirm }, app) = (self, cli.open().await?);
         let question = format!(
-            "The app will start without the data of {kind} {name}. A volume or a bucket loses everything that \
-                 was written to it since its restore began. Continue?"
+            "The app will start without the data of {kind} {name}. After a failed restore, a volume or a bucket \
+                 loses everything that was written to it since that began. Continue?"
         );
         let is_confirmed = match confirm {
             Some(confirm) => confirm == name,
@@ -211,7 +214,7 @@ impl AcceptArgs {
             );
         }
         app.call("acceptEmpty", &[kind.name(), &name])?.send::<IgnoredAny>().await?;
-        let text = format!("The restore of {kind} {name} was abandoned, and the app starts without that data.");
+        let text = format!("The app starts without the data of {kind} {name}.");
         cli.show(&json!({"kind": kind.name(), "name": name}), &text)
     }
 }

@@ -65,7 +65,7 @@ pub(super) enum VolumeVerb {
     Restore(RestoreArgs),
     /// Download one file from a backup
     Fetch(FetchArgs),
-    /// Start a volume empty after its restore failed, so that the app can start
+    /// Use a volume without its data after its disk was lost or its restore failed, so that the app can start
     AcceptEmpty(AcceptArgs),
     /// Delete a volume that is not mounted. Its PersistentVolumeClaim, with the data, is kept
     Delete {

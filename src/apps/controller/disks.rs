@@ -4,6 +4,7 @@
 
 mod agents;
 mod claims;
+mod losses;
 mod nodes;
 
 use std::time::Duration;
@@ -19,7 +20,8 @@ use bko_runtime::server::Server;
 use bko_runtime::watches::{self, Cache, Signal, Source};
 use bko_workload::fields::MetadataExt as _;
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::ConfigMap;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim};
 use kube::core::DynamicObject;
 
 use self::agents::Agents;
@@ -58,6 +60,7 @@ async fn guard(server: &Server, requests: &Requests) -> Result<()> {
         loop {
             let answers = agents.measure(&nodes.names()).await;
             let now = server.clock.now();
+            record_losses(requests, &claims, &agents.places(&answers), now).await;
             let mut round = nodes.update(answers, &claims.by_volume(), now);
             round.stopped = claims.stopped_apps();
             for action in policy.decide(&round, now) {
@@ -77,6 +80,18 @@ async fn guard(server: &Server, requests: &Requests) -> Result<()> {
     tokio::select! {
         () = watch.for_each(async |_| lacks_rights()) => anyhow::bail!("the watches have ended"),
         outcome = rounds => outcome,
+    }
+}
+
+/// Writes to the claims what the agents have seen of their folders. The next round repeats a write that fails.
+async fn record_losses(requests: &Requests, claims: &Claims, places: &losses::Places<'_>, now: Timestamp) {
+    let all = claims.of_projects();
+    for claim in all.iter().filter_map(|claim| losses::judge(claim, places, now)).collect::<Vec<_>>() {
+        let (namespace, name) = (claim.metadata.namespace(), claim.metadata.name());
+        match requests.of::<PersistentVolumeClaim>(Some(namespace)).update(name, &claim).await {
+            Ok(_) | Err(Error::Overtaken) => {}
+            Err(error) => tracing::warn!(namespace, claim = name, %error, "cannot record the state of a folder"),
+        }
     }
 }
 

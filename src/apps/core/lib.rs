@@ -61,6 +61,7 @@ pub mod connection;
 pub mod credentials;
 #[doc(hidden)]
 pub mod data_kind;
+pub mod data_loss;
 mod default_images;
 #[doc(hidden)]
 pub mod disk;

@@ -26,6 +26,7 @@ mod host_names;
 mod identity;
 mod images;
 mod kept_images;
+mod lost_volumes;
 mod masking;
 mod new_volumes;
 mod notices;

@@ -58,6 +58,8 @@ fn deploy(app: &str, status: &AppStatus) -> Sight {
     match (status.phase, condition::find(&status.conditions, READY)) {
         (Some(AppPhase::Running | AppPhase::Sleeping), _) => Sight::Well,
         (_, Some(ready)) if ready.reason == WAITING_FOR_ACCEPTANCE => Sight::Well,
+        // The volume is reported.
+        (_, Some(ready)) if ready.reason == bko_apps_core::data_loss::DATA_LOST => Sight::Unsure,
         // Whoever has cancelled a deploy knows of it.
         (Some(AppPhase::Failed), Some(ready))
             if ready.reason != "Cancelled" && !is_about_instances(status, &ready.reason) =>

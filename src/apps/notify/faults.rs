@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use bko_apps_addons_core::postgres;
 use bko_apps_addons_core::volume_backups::{self, BackupSource};
-use bko_apps_core::api::{AddonStatus, AppStatus, Connection, Postgres, READY, RehearsalPhase, label};
+use bko_apps_core::api::{
+    AddonStatus, AppStatus, Connection, Postgres, READY, RehearsalPhase, Volume, VolumePhase, label,
+};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::edge::{self, CertificateRecord};
-use bko_apps_core::{preview, project};
+use bko_apps_core::{data_loss, preview, project};
 use bko_base::{condition, elapsed};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
@@ -91,8 +95,34 @@ pub(crate) fn hold(App { metadata, status, .. }: &App) -> Seen {
     Some((format!("rehearsal/{app}"), sight))
 }
 
+/// A loss has its own occurrence, so it is reported even if the crash that came first has been.
+fn lost(kind: DataKind, app: &str, name: &str, loss: &Condition) -> Sight {
+    Sight::Failing(Fault {
+        kind: "addon",
+        app: Some(app.into()),
+        title: format!("The data of the {} {name} of the app {app} is gone", kind.row().noun),
+        detail: loss.message.clone(),
+        command: data_loss::restore_command(kind, app, name),
+        occurrence: data_loss::id(loss),
+        ..Fault::default()
+    })
+}
+
+pub(crate) fn volume(volume: &Volume) -> Seen {
+    let ((app, name), status) = (names(&volume.metadata)?, volume.status.as_ref()?);
+    let sight = match data_loss::find(&status.conditions) {
+        Some(loss) => lost(DataKind::Volume, app, name, loss),
+        None if status.phase == Some(VolumePhase::Bound) => Sight::Well,
+        None => Sight::Unsure,
+    };
+    Some((format!("volume/{app}/{name}"), sight))
+}
+
 pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&AddonStatus>) -> Seen {
     let ((app, name), verb) = (names(metadata)?, kind.verb());
+    if let Some(loss) = status.and_then(|status| data_loss::find(&status.conditions)) {
+        return Some((format!("{verb}/{app}/{name}"), lost(kind.into(), app, name, loss)));
+    }
     let ready = status.and_then(|status| condition::find(&status.conditions, READY));
     let sight = match (status.and_then(|status| status.phase.as_deref()), ready) {
         (Some("Ready"), _) => Sight::Well,
@@ -266,6 +296,17 @@ mod tests {
         assert_eq!(judged(3, json!(null)), held);
         assert_eq!(judged(4, json!(null)), "Well");
         assert_eq!(judged(3, json!({"release": 3, "reason": "Cancelled", "message": ""})), "Well");
+    }
+
+    #[test]
+    fn lost_data_is_reported_with_the_command_that_restores_it() {
+        let loss = data_loss::Cause::Wiped.condition(DataKind::Volume, "shop", "one", hour(1));
+        let (metadata, status) = (json!({"namespace": "app-shop", "name": "one"}), json!({"conditions": [loss]}));
+        let of_volume = volume(&read(json!({"metadata": metadata, "spec": {"size": "1Gi"}, "status": status})));
+        let want = "The data of the volume one of the app shop is gone|bko-install app volumes restore one --as one --app shop|3600";
+        assert_eq!(said(of_volume), want);
+        let of_database = said(addon(AddonKind::Postgres, &read(metadata), Some(&read(status))));
+        assert!(of_database.ends_with("is gone|bko-install app pg restore one --as one --app shop|3600"));
     }
 
     #[test]

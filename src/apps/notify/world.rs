@@ -162,6 +162,7 @@ impl World {
             seen.push(faults::data(("bucket", "bucket"), &BackupSource::from(&*bucket), now));
         }
         for volume in self.volumes.all() {
+            seen.push(faults::volume(&volume));
             seen.push(faults::data(("volume", "volumes"), &BackupSource::from(&*volume), now));
         }
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));

@@ -1,6 +1,7 @@
 //! The backups of volumes, buckets and key-value stores, and data that could not be restored. Shell.
 
 pub(crate) mod fetch;
+pub(crate) mod lost;
 pub(crate) mod restore;
 pub(crate) mod update_backups;
 pub(crate) mod update_copies;
@@ -204,8 +205,11 @@ pub(crate) async fn configure(ctx: &Context, kind: DataKind, name: &str, setting
     get(ctx, kind, name).await
 }
 
-/// Lets data whose restore has failed begin without it. Any kind will do.
+/// Lets an object whose disk is lost, or whose restore has failed, begin without its data. Any kind will do.
 pub(crate) async fn accept_empty(ctx: &Context, kind: DataKind, name: &str) -> Outcome {
+    if lost::is_lost(&existing(ctx, kind, name).await?) {
+        return lost::answer(ctx, kind, name, Value::Null).await;
+    }
     let attempt = || async {
         let object = existing(ctx, kind, name).await?;
         let status = json::from_value::<AddonStatus>(&object.data["status"]).unwrap_or_default();

@@ -10,6 +10,7 @@ mod disk;
 mod files;
 mod hosts;
 mod images;
+mod marks;
 mod survey;
 mod walk;
 

@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_apps_core::config::{self, Config};
+use bko_apps_core::data_loss;
 use bko_testkit::garage::Garage;
 use bko_testkit::pebble::Dns;
 use bko_testkit::{Cluster, Test, eventually, test};
@@ -277,10 +278,16 @@ async fn a_deletion_takes_objects_and_key(
     Ok(())
 }
 
-/// As after a restore of the cluster.
+/// A bucket that Garage has lost is made again only after a person's answer.
 async fn an_empty_garage_gets_the_key_again(bucket: Bucket<'_>, before: &Opened) -> Result<()> {
     let (garage, project) = (Garage::start()?, bucket.project);
     serve_from(project.platform, Some(&garage)).await?;
+    let lost = project.until(KIND, bucket.name, REASON, json!("DataLost")).await?;
+    ensure!(lost["status"].to_string().contains("app bucket restore"), "{lost}");
+    ensure!(garage.ask("ListBuckets").await? == json!([]), "the bucket was made again unasked");
+    let conditions: Vec<_> = serde_json::from_value(lost["status"]["conditions"].clone())?;
+    let answer = json!({data_loss::ANSWER: data_loss::find(&conditions).map(data_loss::id)});
+    project.patch(KIND, bucket.name, json!({"metadata": {"annotations": answer}})).await?;
     ensure!(bucket.opened(&garage).await? == *before, "the key has changed");
     before.answers(&garage, "PUT", "new", "again", 200).await?;
     let told = async || project.list("Event", "fieldSelector=reason=MadeAgain").await?.pop().context("there is none");

@@ -155,6 +155,7 @@ fn main() -> ExitCode {
         unattended(test!(unattended::full_volume::story)),
         unattended(test!(unattended::pg_upgrade::story)),
         unattended(test!(unattended::pull_requests::story)),
+        unattended(test!(unattended::wiped_disks::story)),
         test!(verify::it_passes_and_names_each_planted_fault).limit(limit).guard().serial().only_in(Part::Soak),
         test!(notify::a_filling_disk_is_told_once_and_so_is_its_end).limit(limit).guard().serial().only_in(Part::Soak),
         test!(pushes::every_git_deploys).limit(limit).guard().serial().only_in(Part::Soak),

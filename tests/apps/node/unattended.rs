@@ -7,6 +7,7 @@ pub(crate) mod full_disk;
 pub(crate) mod full_volume;
 pub(crate) mod pg_upgrade;
 pub(crate) mod pull_requests;
+pub(crate) mod wiped_disks;
 mod witness;
 
 use std::sync::Arc;

@@ -46,6 +46,7 @@ sections:
       VolumeZone: A process can only mount volumes of one zone.
       WaitingForData, DataMissing: A volume is still being filled from its backup, or could not be filled.
       StoppedForDisk: The app's data exceeds its size on a [nearly full disk](../apps/server.md#when-the-disk-is-full).
+      HoldsDatabase: A separate condition of a Volume whose running backup has found the files of a database in it.
       StoppedForBackup: >-
         The processes that write to a volume are [stopped for its backup](../apps/volume-backups.md#stop-a-database-for-its-backup),
         or are starting again. The Volume has a condition of this name.
@@ -152,7 +153,7 @@ sections:
 
   - title: Add-ons and volumes
     about: These are reasons of the condition `Ready` of a Postgres, a MariaDB, a Redis, an ObjectBucket or a Volume.
-    sources: [src/apps/addons, src/apps/core/api/data.rs, src/apps/core/reconcile/volumes.rs]
+    sources: [src/apps/addons, src/apps/core/api/data.rs, src/apps/core/data_loss.rs, src/apps/core/reconcile/volumes.rs]
     reasons:
       Starting: The server starts, or recovers from a crash.
       External: Somebody else runs the database. Its URL is well formed, and was not tried.
@@ -176,13 +177,15 @@ sections:
       Restoring, RestoreFailed, NoBackup: >-
         It is being filled from a backup, that has failed, or there is no backup to fill it from.
       WaitingForServer: A separate condition, which a database has while its restore waits for its server.
-      DataLost: Somebody deleted the claim. It is not replaced by an empty disk.
+      DataLost: Its [disk was wiped or replaced](../apps/lost-disks.md), and the message names the restore.
+      DiskWiped, FolderMissing, ClaimDeleted: The reasons of the separate condition `DataLost`.
+      ReplacingDisk: A person has asked for a restore or for an empty start, and the old disk is being deleted.
       BucketsOff, NoToken: The installation has no Garage, or the controller lacks its token.
       NoPublicHost: A bucket has `browsers`, and the installation has no `apps.buckets.host`.
       GarageUnavailable, GarageRefused: >-
         Garage does not answer, or answers with an error. A bucket's deletion waits for it.
       Emptying: The objects of a deleted bucket are being deleted.
-      MadeAgain: An Event that Garage no longer had the bucket, so it was created again, empty.
+      MadeAgain: An Event that a bucket with an existing key was created again, empty.
 
   - title: Backups of data
     about: These are reasons of the condition `Backups` of an add-on or a Volume.

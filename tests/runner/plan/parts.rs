@@ -81,6 +81,7 @@ fn unattended() -> Vec<Tier> {
         story("apps_node-full_volume", "unattended::full_volume"),
         story("apps_node-pg_upgrade", "unattended::pg_upgrade"),
         story("apps_node-pull_requests", "unattended::pull_requests"),
+        story("apps_node-wiped_disks", "unattended::wiped_disks"),
     ]
 }
 

@@ -16,6 +16,7 @@
 //! | [`rehearsal`], [`rehearsal_agent`] | the plan for a rehearsal, and the arguments of our containers in its pods |
 //! | [`rehearsal_report`] | a rehearsal's report in words, for a terminal, a forge and a page |
 //! | [`location`], [`whereabouts`] | what lets a container reach the backup location; which one has the backups of a status |
+//! | `lost` | keeps a server from starting empty on a disk that was wiped |
 //! | `sleep` | stopping the server of an idle preview |
 //! | `server`, `disk`, `size`, `quota`, `network`, `health` | a server's pod, its disk, its size, whether it fits, who reaches it, why it does not run |
 
@@ -29,6 +30,7 @@ mod health;
 pub mod job_failure;
 mod jobs;
 pub mod location;
+mod lost;
 pub mod mariadb;
 pub mod names;
 mod network;

@@ -15,7 +15,7 @@ use crate::postgres::{DEFAULT_STORAGE, Jobs, OWNER, backups};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
-use crate::{names, network, quota, resize, sleep};
+use crate::{lost, names, network, quota, resize, sleep};
 
 /// The arguments of `mariadb-dump` for a backup or an export, after those that connect it.
 pub const DUMP_ARGUMENTS: [&str; 9] = [
@@ -73,7 +73,10 @@ pub fn plan(mariadb: &MariaDb, project: &Project, jobs: &Jobs, config: &Config, 
     }
     let mut status = mariadb.status.clone().unwrap_or_default();
     let may_sleep = !backups::need_server(&pass, &database, &PostgresStatus::from(status.clone()));
-    let server = serve(&mut pass, &mariadb.spec, &mut status, may_sleep).unwrap_or_else(|problem| problem);
+    let server = lost::hold(&mut pass, &mut status.addon).unwrap_or_else(|| {
+        let server = serve(&mut pass, &mariadb.spec, &mut status, may_sleep).unwrap_or_else(|problem| problem);
+        lost::judge(&mut pass, &mut status.addon, server)
+    });
     let mut status = PostgresStatus::from(status);
     let (state, after) = backups::keep(&mut pass, &database, &mut status, jobs, server);
     let status = MariaDbStatus::from(status);

@@ -31,7 +31,7 @@ pub use self::spec::{DEFAULT_STORAGE, DEFAULT_VERSION, Provider, check, newest_v
 use crate::names;
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
-use crate::{network, quota, resize, server, sleep};
+use crate::{lost, network, quota, resize, server, sleep};
 
 /// The next writes. `new` is for a server that has no certificate yet.
 pub fn plan(
@@ -51,8 +51,11 @@ pub fn plan(
         return Plan { writes: vec![write], ..Plan::default() };
     }
     let mut status = database.status.clone().unwrap_or_default();
-    upgrade::advance(&mut pass, database, &mut status);
-    let server = serve(&mut pass, database, &mut status, new).unwrap_or_else(|problem| problem);
+    let server = lost::hold(&mut pass, &mut status.addon).unwrap_or_else(|| {
+        upgrade::advance(&mut pass, database, &mut status);
+        let server = serve(&mut pass, database, &mut status, new).unwrap_or_else(|problem| problem);
+        lost::judge(&mut pass, &mut status.addon, server)
+    });
     let (state, after) = backups::keep(&mut pass, database, &mut status, jobs, server);
     let mut plan = pass.finish(&bound.unwrap_or(state), database.status.as_ref(), status, |status| &mut status.addon);
     plan.writes.extend(after);

@@ -14,7 +14,7 @@ use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
-use crate::{names, network, quota, resize, sleep, unfilled};
+use crate::{lost, names, network, quota, resize, sleep, unfilled};
 
 /// The default size of a persistent store's disk.
 pub const DEFAULT_STORAGE: &str = "1Gi";
@@ -95,7 +95,10 @@ pub fn plan(store: &Redis, project: &Project, config: &Config, now: Timestamp) -
         return pass.release();
     }
     let mut status = store.status.clone().unwrap_or_default();
-    let state = serve(&mut pass, &store.spec, &mut status.addon).unwrap_or_else(|problem| problem);
+    let state = lost::hold(&mut pass, &mut status.addon).unwrap_or_else(|| {
+        let server = serve(&mut pass, &store.spec, &mut status.addon).unwrap_or_else(|problem| problem);
+        lost::judge(&mut pass, &mut status.addon, server)
+    });
     pass.finish(&bound.unwrap_or(state), store.status.as_ref(), status, |status| &mut status.addon)
 }
 
@@ -130,8 +133,9 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
     {
         return Ok(asleep);
     }
-    // A server keeps the scripts of an earlier release until a new image or new settings restart it anyway.
-    let same_image = live.container().filter(|container| container.image.as_ref() == Some(&wanted.image));
+    // A cache keeps the script of an earlier release until a new image or new settings restart it anyway.
+    let same_image =
+        live.container().filter(|container| !spec.persistent && container.image.as_ref() == Some(&wanted.image));
     let unchanged =
         same_image.filter(|live| single_server::variable_value(live, "SETTINGS") == Some(settings.as_str()));
     let script = script(spec, unchanged.and_then(single_server::start_script));
@@ -147,7 +151,7 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
             secret_variable("REDISCLI_AUTH", &secret, "password"),
             secret_variable("VALKEYCLI_AUTH", &secret, "password"),
         ],
-        probe: probe(spec, unchanged.and_then(single_server::probe_script)),
+        probe: probe(spec),
         password,
         volumes: Vec::new(),
         claim_annotations: Vec::from_iter(restore.is_some().then_some((annotation::UNFILLED, "true"))),
@@ -180,12 +184,11 @@ fn script(spec: &RedisSpec, running: Option<&str>) -> String {
     format!("{ADD_MODULES}\n{}", START.replace("<<END", "\"$@\" <<END"))
 }
 
-/// The script of the server's probes. `running` is the probe of a live server that must not be restarted.
-fn probe(spec: &RedisSpec, running: Option<&str>) -> String {
+/// The script of the server's probes.
+fn probe(spec: &RedisSpec) -> String {
     let ping = format!("$({}-cli ping)", engine(spec));
-    let strict = format!("[ \"{ping}\" = PONG ]");
-    if running == Some(strict.as_str()) || !spec.persistent {
-        return strict;
+    if !spec.persistent {
+        return format!("[ \"{ping}\" = PONG ]");
     }
     // A server that cannot write to its disk answers `MISCONF`, and can still be read.
     format!("case \"{ping}\" in PONG | *MISCONF*) ;; *) exit 1 ;; esac")

@@ -7,6 +7,7 @@
 
 mod priority;
 
+use bko_apps_core::data_loss::DATA_LOST;
 use bko_apps_core::private_images::add_pull_secrets;
 use bko_base::json;
 use bko_workload::{parts, single_server};
@@ -16,7 +17,7 @@ use k8s_openapi::api::core::v1::{Container, EnvVar, PersistentVolumeClaim, PodSp
 use crate::network::{client_rule, delete_policies, keep_policies};
 use crate::pass::{Pass, Phase, State, hash};
 use crate::size::{Wanted, requirements};
-use crate::{disk, health};
+use crate::{disk, health, lost};
 
 /// The user and the group of the servers in their official Debian images.
 const USER: i64 = 999;
@@ -78,7 +79,15 @@ impl Server<'_> {
     }
 
     /// Like [`Self::keep`], with a pod that the caller has adapted.
-    pub(crate) fn keep_with_pod(&self, pass: &mut Pass<'_>, live: &LiveServer, pod: PodSpec) -> Result<State, State> {
+    pub(crate) fn keep_with_pod(
+        &self,
+        pass: &mut Pass<'_>,
+        live: &LiveServer,
+        mut pod: PodSpec,
+    ) -> Result<State, State> {
+        if self.wanted.storage.is_some() {
+            lost::guard(pass, &mut pod);
+        }
         let has_init = pod.init_containers.is_some();
         let remark = self.keep_claim(pass, live)?;
         let clients = client_rule(pass, self.port, self.allows_backups);
@@ -114,9 +123,7 @@ impl Server<'_> {
         let Some(size) = self.wanted.storage else { return Ok(String::new()) };
         // A lost claim is not replaced, because the new, empty disk would be mistaken for the data.
         if live.set.is_some() && live.claim.as_ref().is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()) {
-            let name = pass.kind.claim(pass.name);
-            let hint = "restore a backup under another name, or delete the add-on and create it again to start empty";
-            return Err(State::failed("DataLost", format!("the add-on's volume claim \"{name}\" was deleted: {hint}")));
+            return Err(State::failed(DATA_LOST, "the add-on's volume claim was deleted"));
         }
         disk::keep(pass, live.claim.as_ref(), size, &self.claim_annotations)
     }

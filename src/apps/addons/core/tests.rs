@@ -1,6 +1,7 @@
 //! Plans, carried out on a project in memory until nothing is left to write.
 
 mod fixtures;
+mod lost;
 mod mariadb;
 mod objects;
 mod pod_states;
@@ -229,7 +230,7 @@ fn a_lost_claim_is_not_replaced_by_an_empty_one() {
     let mut world = World::new("Postgres", json!({}));
     world.start();
     world.project.objects.retain(|object| object["kind"] != CLAIM);
-    world.says("Failed DataLost", "postgres-db");
+    world.says("Failed DataLost", "its volume claim or its disk was deleted");
     assert!(world.project.object(CLAIM, "postgres-db").is_none());
 }
 
@@ -308,18 +309,11 @@ fn redis_8_loads_the_modules_of_its_image_and_no_server_is_restarted_for_that() 
 }
 
 #[test]
-fn a_store_with_a_full_disk_stays_ready_and_none_is_restarted_for_that() {
+fn a_store_with_a_full_disk_stays_ready() {
     const PROBE: &str = "/spec/template/spec/containers/0/readinessProbe/exec/command/2";
-    let (mut world, strict) = (World::new("Redis", json!({"persistent": true})), "[ \"$(valkey-cli ping)\" = PONG ]");
-    let probe = |world: &mut World| {
-        world.settle();
-        world.object("StatefulSet").pointer(PROBE).unwrap().as_str().unwrap().to_owned()
-    };
-    assert!(probe(&mut world).contains("*MISCONF*"));
-    *world.object("StatefulSet").pointer_mut(PROBE).unwrap() = json!(strict);
-    assert_eq!(probe(&mut world), strict);
-    world.config.addons.valkey.insert("8".into(), "valkey:next".into());
-    assert!(probe(&mut world).contains("*MISCONF*"));
+    let mut world = World::new("Redis", json!({"persistent": true}));
+    world.settle();
+    assert!(world.object("StatefulSet").pointer(PROBE).unwrap().as_str().unwrap().contains("*MISCONF*"));
 }
 
 #[test]

@@ -33,6 +33,7 @@ mod writers;
 
 use bko_apps_core::api::{BACKUPS, FETCH, RESTORED, annotation};
 use bko_apps_core::config::Config;
+use bko_apps_core::data_loss;
 use bko_apps_core::reconcile::Settings;
 use bko_base::condition;
 use jiff::Timestamp;
@@ -61,7 +62,8 @@ pub fn is_idle(source: &BackupSource, config: &Config) -> bool {
 /// caller must first read [`Observed::site`].
 pub fn plan(source: &BackupSource, observed: &Observed, settings: &Settings, now: Timestamp) -> Option<Plan> {
     let mut pass = BackupPass::new(source, observed, settings, now);
-    let is_filled = restore::keep(&mut pass);
+    // A restore waits for the disk that replaces a lost one.
+    let is_filled = data_loss::find(&source.conditions).is_none() && restore::keep(&mut pass);
     backups::keep(&mut pass, is_filled);
     writers::release(&mut pass);
     fetch::keep(&mut pass);

@@ -56,7 +56,8 @@ pub(super) fn prepare(fill: &Fill) -> io::Result<usize> {
 
 fn is_empty(folder: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(folder)? {
-        if entry?.file_name() != LOST_AND_FOUND {
+        let name = entry?.file_name();
+        if name != LOST_AND_FOUND && name != bko_apps_core::data_loss::MARKER {
             return Ok(false);
         }
     }

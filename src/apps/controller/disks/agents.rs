@@ -12,6 +12,8 @@ use bko_runtime::watches::{Cache, Metadata, Source, Watch};
 use bko_workload::fields::node_name;
 use k8s_openapi::api::core::v1::{Node, Pod};
 
+use super::losses::Places;
+
 /// The name and the namespace of the DaemonSet.
 const NAME: &str = "bko-apps-nodes";
 const PORT: u16 = 8081;
@@ -50,6 +52,18 @@ impl Agents {
             });
         }
         futures::future::join_all(requests).await.into_iter().collect()
+    }
+
+    /// The marks in these answers, by their node and the path that its agent reads.
+    pub(super) fn places<'a>(&self, answers: &'a Answers) -> Places<'a> {
+        let pods = self.pods.all();
+        let places = pods.iter().filter_map(|pod| {
+            let node = node_name(pod)?;
+            let storage = pod.spec.as_ref()?.volumes.as_ref()?.iter().find(|volume| volume.name == "storage")?;
+            let marks = answers.get(node)?.as_ref().ok()?.marks.as_ref()?;
+            Some((format!("{node}:{}", storage.host_path.as_ref()?.path), marks))
+        });
+        places.collect()
     }
 
     fn node_names(&self, known: &BTreeSet<String>) -> BTreeSet<String> {

@@ -1,6 +1,7 @@
 //! Finds the size of each claim, and the app that writes to it. IO: watches.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bko_apps_core::api::{App, Binding, MariaDb, Postgres, Redis, Volume, label};
 use bko_apps_core::bindings::AddonKind;
@@ -131,6 +132,11 @@ impl Claims {
         let apps = self.apps.all();
         let projects = apps.iter().filter(|app| app.metadata.namespace() == project::namespace(app.metadata.name()));
         projects.filter_map(|app| Some((app.metadata.namespace().to_owned(), Stop::of(&app.metadata)?))).collect()
+    }
+
+    /// The claims in the namespaces of projects.
+    pub(super) fn of_projects(&self) -> Vec<Arc<PersistentVolumeClaim>> {
+        self.claims.all().into_iter().filter(|claim| app_of(claim.metadata.namespace()).is_some()).collect()
     }
 
     /// The bound claims, by the name of their PersistentVolume.

@@ -1,5 +1,7 @@
 //! What a node's agent answers when the controller asks for its disk. Pure.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +30,20 @@ pub struct Measurement {
     pub runtime_error: Option<String>,
     /// The provisioner's folders.
     pub folders: Vec<Folder>,
+    /// The mark of every entry beside them, by its name. The agent of an earlier release has none.
+    pub marks: Option<BTreeMap<String, Mark>>,
+}
+
+/// What the [marker](crate::data_loss::MARKER) in a folder says.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Mark {
+    /// The folder is not a volume's, or its marker cannot be read or written.
+    Unknown,
+    /// The folder is empty, or has only just got its first files.
+    Absent,
+    /// The folder has not been wiped since this time.
+    Since(Timestamp),
 }
 
 /// The folder of one PersistentVolume.

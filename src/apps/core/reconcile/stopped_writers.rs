@@ -1,4 +1,5 @@
-//! Stops the processes that write to a volume while its backup asks for that. See [`crate::backup_stop`].
+//! Stops the processes that write to a volume while its backup asks for that, and all that mount a volume whose
+//! data is lost. See [`crate::backup_stop`] and [`crate::data_loss`].
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,8 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::context::{Pass, State};
-use super::quota;
-use crate::api::{AppPhase, Mount, READY, label};
+use super::{lost_volumes, quota};
+use crate::api::{AppPhase, Mount, READY, Volume, label};
 use crate::backup_stop::{self, EXPIRY, STOPPED_FOR_BACKUP};
 
 /// How long after a stop the processes may take to recover before their trouble is reported.
@@ -27,6 +28,8 @@ pub(super) struct Stops<'a> {
     writers: BTreeSet<&'a str>,
     /// Whether a stop has ended a moment ago.
     is_recent: bool,
+    /// A mounted volume that lacks its data after the loss of its disk.
+    lost: Option<&'a Volume>,
 }
 
 impl<'a> Stops<'a> {
@@ -41,9 +44,19 @@ impl<'a> Stops<'a> {
         };
         for volume in &pass.observed.volumes {
             let name = volume.metadata.name();
+            if lost_volumes::awaited(volume).is_some() {
+                let processes = release.spec.processes.iter();
+                for (user, _) in processes.filter(|(_, process)| process.volumes.iter().any(|it| it.name == name)) {
+                    stops.writers.insert(user);
+                    stops.lost = Some(volume);
+                }
+                continue;
+            }
             let conditions = volume.status.as_ref().map_or(&[][..], |status| &status.conditions[..]);
             let asked = condition::find(conditions, STOPPED_FOR_BACKUP);
-            let Some(asked) = asked.filter(|_| backup_stop::is_wanted(&pass.app.spec, name)) else { continue };
+            let Some(asked) = asked.filter(|_| backup_stop::is_wanted(&pass.app.spec, name, conditions)) else {
+                continue;
+            };
             let age = pass.now.duration_since(asked.last_transition_time.0);
             if asked.status != "True" {
                 stops.is_recent |= age < RESTART_TIMEOUT;
@@ -80,6 +93,9 @@ impl<'a> Stops<'a> {
 
     /// The state of the app in the place of `course`, which takes a stop for a rollout, or its effects for a failure.
     pub(super) fn explain(&self, pass: &mut Pass<'_>, course: State) -> State {
+        if let Some(state) = self.lost.and_then(lost_volumes::awaited) {
+            return state;
+        }
         let live = pass.status.live_release.unwrap_or(0);
         let coming = pass.coming_release().map(|release| release.spec.number);
         if self.writers.is_empty() {

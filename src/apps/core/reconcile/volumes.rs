@@ -135,6 +135,9 @@ pub(super) fn keep(pass: &mut Pass<'_>) {
             continue;
         }
         let live = pass.observed.claims.iter().find(|claim| claim.metadata.name == Some(project::claim(name)));
+        if super::lost_volumes::keep(pass, volume, live.map(AsRef::as_ref)) {
+            continue;
+        }
         let wanted = claim(pass, volume, name);
         match live.map(|live| changed(live, volume, &wanted.metadata)) {
             None => pass.write(Write::create(&wanted)),
@@ -143,7 +146,6 @@ pub(super) fn keep(pass: &mut Pass<'_>) {
         }
         let (phase, message) = match live.and_then(|claim| claim.status.as_ref()?.phase.as_deref()) {
             Some("Bound") => (VolumePhase::Bound, ""),
-            Some("Lost") => (VolumePhase::Failed, "the volume's disk no longer exists"),
             _ if volume.spec.from_snapshot.is_some() => (VolumePhase::Restoring, ""),
             _ => (VolumePhase::Pending, "most storage classes create the disk when a process first mounts the volume"),
         };

@@ -6,6 +6,7 @@ use bko_apps_addons_core::postgres::Provider;
 use bko_apps_addons_core::{dump, names, postgres};
 use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, RESTORED, Recovery, annotation};
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
+use bko_apps_core::data_loss;
 use bko_base::clock::Clock;
 use bko_base::{condition, point_in_time};
 use jiff::{SignedDuration, Timestamp};
@@ -65,8 +66,8 @@ pub(crate) async fn ask_for_one_of(ctx: &Context, kind: AddonKind, name: &str) -
     Ok(request)
 }
 
-/// Makes a new database of a backup of `from`, which may have been deleted. One that still waits for its own data
-/// takes that backup itself.
+/// Makes a new database of a backup of `from`, which may have been deleted. One that has lost its disk, or still
+/// waits for its own data, takes that backup itself.
 pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Resource> {
     restore_of(ctx, Postgres, from, restore).await
 }
@@ -89,7 +90,8 @@ pub(crate) async fn restore_of(ctx: &Context, kind: AddonKind, from: &str, resto
     let is_in_place = old.is_some() && name == from;
     let (old, status): (PostgresSpec, PostgresStatus) =
         old.map(|old| (old.spec_as(), old.status_as())).unwrap_or_default();
-    if is_in_place && !awaits_itself(from, &old, &status) {
+    let is_lost = data_loss::find(&status.addon.conditions).is_some();
+    if is_in_place && !is_lost && !awaits_itself(from, &old, &status) {
         let failure = because(Reason::Refused, format!("a restore creates a new database, but {name} already exists"));
         return Err(failure.hint(format!("choose another name, such as {name}-restored")));
     }
@@ -121,8 +123,12 @@ pub(crate) async fn restore_of(ctx: &Context, kind: AddonKind, from: &str, resto
     refuse_what_cannot_be_found(ctx, kind, from, backup.as_deref(), &status.backups).await?;
     refuse_what_the_location_lacks(ctx, kind, from, time).await?;
     if is_in_place {
-        let recovery = json!({"backup": backup, "targetTime": time, "skipErrors": skip_errors});
-        patch(ctx, kind, from, json!({"spec": {"recovery": recovery}})).await?;
+        let recovery = json!({"from": from, "backup": backup, "targetTime": time, "skipErrors": skip_errors});
+        if is_lost {
+            crate::ops::data::lost::answer(ctx, kind.into(), from, recovery).await?;
+        } else {
+            patch(ctx, kind, from, json!({"spec": {"recovery": recovery}})).await?;
+        }
         return get(ctx, kind, from).await;
     }
     let provider = Provider::named(status.provider.as_deref());

@@ -8,9 +8,9 @@ use jiff::{SignedDuration, Timestamp};
 use kube::api::DynamicObject;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
-use super::{Data, DataKind, find, get, listed};
+use super::{Data, DataKind, find, get, listed, lost};
 use crate::ops::addons::spec::{self, Wanted};
 use crate::ops::context::{Context, Outcome, Reason, because, usage};
 use crate::ops::volumes;
@@ -70,14 +70,23 @@ pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: 
     if time.is_some_and(|time| time.duration_since(Clock::default().now()) > CLOCK_SKEW) {
         return Err(usage("to: that time is in the future").hint("omit the time to restore the newest backup"));
     }
+    let old = find(ctx, kind, from).await?;
     // Under its own name, data that was kept would stay and pass for the backup.
-    if name == from {
+    if name == from && !old.as_ref().is_some_and(lost::is_lost) {
         let failure =
             because(Reason::Refused, format!("a restore creates a new {kind}, and cannot overwrite an existing one"));
         return Err(failure.hint(format!("choose another name, such as {from}-restored")));
     }
-    let old = find(ctx, kind, from).await?;
     require_backup(ctx, (kind, from), old.as_ref(), (backup.as_deref(), time)).await?;
+    if name == from {
+        if storage.is_some() || engine.is_some() || version.is_some() {
+            return Err(usage(format!(
+                "{name} already exists, so you can only choose which backup is restored into it"
+            )));
+        }
+        lost::answer(ctx, kind, from, json!({"from": from, "backup": backup, "targetTime": time})).await?;
+        return get(ctx, kind, from).await;
+    }
     let old = old.and_then(|old| old.data["spec"].as_object().cloned()).unwrap_or_default();
     let recovery = DataRecovery { from: from.into(), backup, target_time: time.map(|time| time.to_string()) };
     let spec = copied(kind, on_server(old, engine, version), storage, &recovery)?;
@@ -158,8 +167,6 @@ fn copied(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -6,7 +6,7 @@ use bko_apps_addons_core::whereabouts;
 use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, MariaDb, Postgres, RESTORED};
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
-use bko_apps_core::preview;
+use bko_apps_core::{data_loss, preview};
 use bko_backup_cluster::Status;
 use bko_base::condition;
 use jiff::Timestamp;
@@ -39,7 +39,7 @@ pub(crate) enum State {
     Failed,
     /// Its schedule has asked for a backup that is more than 12 hours late.
     Overdue,
-    /// It could not be restored, and waits for a person.
+    /// Its disk is lost, or it could not be restored, and it waits for a person.
     Missing,
     /// The archive lacks something that it should hold.
     Incomplete,
@@ -208,8 +208,11 @@ fn since(metadata: &ObjectMeta, conditions: &[Condition], backups: &[DatabaseBac
     oldest.chain(scheduled).min().max(metadata.creation_timestamp.as_ref().map(|time| time.0))
 }
 
-/// Of data that does not hold yet what its `spec.recovery` names.
+/// Of data that has lost its disk, or does not hold yet what its `spec.recovery` names.
 fn restoring(has_recovery: bool, phase: Option<&str>, conditions: &[Condition]) -> Option<Verdict> {
+    if let Some(loss) = data_loss::find(conditions).filter(|_| phase == Some("Failed")) {
+        return Some((State::Missing, loss.message.clone()));
+    }
     (has_recovery && !condition::is_true(conditions, RESTORED)).then(|| match phase {
         Some("Failed") => (State::Missing, ready(conditions).1.into()),
         None => (State::Waiting, "the restore has not started; a volume is restored only while its app exists".into()),

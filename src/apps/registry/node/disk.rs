@@ -15,6 +15,7 @@ use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
 use super::images::{SharedStatus, Status};
+use super::marks::Marks;
 use super::survey::{self, Survey};
 
 const PAUSE: Duration = Duration::from_secs(2);
@@ -38,9 +39,9 @@ pub(super) fn start(root: PathBuf, token: &str, runtime: SharedStatus) -> Router
     bko_runtime::descriptors::raise();
     // Unlike a blocking task, a thread that hangs on the disk does not delay the end of the process.
     std::thread::spawn(move || {
-        let mut survey = Survey::default();
+        let (mut survey, mut marks) = (Survey::default(), Marks::default());
         loop {
-            let outcome = measure(&mut survey, &root);
+            let outcome = measure(&mut survey, &mut marks, &root);
             let outcome = outcome.map_err(|error| format!("cannot read the folder of apps.nodes.storagePath: {error}"));
             *lock(&shared.latest) = Some((Instant::now(), outcome));
             std::thread::sleep(PAUSE);
@@ -49,11 +50,12 @@ pub(super) fn start(root: PathBuf, token: &str, runtime: SharedStatus) -> Router
     routes
 }
 
-fn measure(survey: &mut Survey, root: &Path) -> std::io::Result<Measurement> {
+fn measure(survey: &mut Survey, marks: &mut Marks, root: &Path) -> std::io::Result<Measurement> {
     let (space, start) = (survey::space(root)?, Instant::now());
     let budget = if space.used_percent() >= TRIM_RELEASES_PERCENT { URGENT_BUDGET } else { BUDGET };
     let folders = survey.advance(root, space, Timestamp::now(), &|| start.elapsed() < budget)?;
-    Ok(Measurement { space, folders, ..Measurement::default() })
+    let marks = Some(marks.keep(root, Timestamp::now())?);
+    Ok(Measurement { space, folders, marks, ..Measurement::default() })
 }
 
 async fn answer(

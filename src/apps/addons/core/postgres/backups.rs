@@ -41,8 +41,6 @@ use crate::whereabouts;
 
 /// The reason of the condition `Backups` for a preview's database, which has no scheduled backups.
 const OF_PREVIEW: &str = "Preview";
-/// Time for the first deploy to create its tables, which a restore of the cluster would not create again.
-const FIRST_DUMP_DELAY: SignedDuration = SignedDuration::from_mins(3);
 
 /// Validates the schedule, the retention and the disk space in `spec.backups`.
 pub fn check(backups: &Backups) -> Result<(), String> {
@@ -109,6 +107,12 @@ pub(crate) fn keep(
 ) -> (State, Vec<Write>) {
     restore::report_wait(pass, database, status, &server);
     if let Some(recovery) = restore::pending(database, status) {
+        // The server that replaces a lost one begins a new log, which needs its own base backup.
+        if pass.annotation(bko_apps_core::data_loss::ANSWER).is_some() {
+            pass.plan.writes.extend(jobs.streamers.clear(None));
+            status.log = None;
+            status.addon.conditions.retain(|condition| condition.type_ != LOG);
+        }
         return restore::keep(pass, (database, status), recovery, jobs, server);
     }
     follow_location(pass, status);
@@ -209,7 +213,14 @@ fn first_dump(database: &Postgres, status: &PostgresStatus, listing: impl FnOnce
     let name = database.metadata.name.as_ref()?;
     let source = database.spec.recovery.as_ref().map(|recovery| &recovery.from);
     let has_dumps = source.map_or_else(|| !listing().backups(name, Vec::new()).is_empty(), |source| source == name);
-    database.metadata.creation_timestamp.as_ref().filter(|_| !has_dumps)?.0.checked_add(FIRST_DUMP_DELAY).ok()
+    database
+        .metadata
+        .creation_timestamp
+        .as_ref()
+        .filter(|_| !has_dumps)?
+        .0
+        .checked_add(schedule::FIRST_BACKUP_DELAY)
+        .ok()
 }
 
 /// Advances the Job of the running dump with this name.

@@ -23,7 +23,9 @@ fn without_the_switch_and_in_a_preview_a_server_is_what_it_is_without_a_location
     let mut plain = World::new(json!({}), false);
     plain.config.backup = Place::default();
     let plain = plain.server();
-    assert_eq!(plain["spec"]["containers"][0]["command"][2], include_str!("start.sh"));
+    let script = plain["spec"]["containers"][0]["command"][2].as_str().unwrap();
+    let (_check_of_the_disk, start) = script.split_once("\nfi\n").unwrap();
+    assert_eq!(start, include_str!("start.sh"));
     let mut preview = World::new(json!({}), true);
     preview.is_preview = true;
     for mut world in [World::running(json!({}), false), preview] {

@@ -23,7 +23,7 @@ fn a_volume_is_saved_by_a_pod_that_never_has_the_keys_and_only_the_other_job_is_
     world.site.pods = vec![read(&json!({"spec": {"containers": [], "nodeName": "north", "volumes": volumes}}))];
     world.run(TRUSTED);
     let (job, key) = (world.job(PROJECT), world.all("Secret", TRUSTED)[0]["stringData"]["key"].to_string());
-    assert_eq!(order(&job), Order { address: "[fd00::7]:8000".into(), ..Order::default() });
+    assert_eq!(order(&job), Order { address: "[fd00::7]:8000".into(), is_live: true, ..Order::default() });
     let own = json!([job, world.all("Secret", PROJECT)[2]]).to_string();
     assert!(!own.contains("AWS_") && !own.contains(&key) && !own.contains("fsGroup") && own.contains("north"), "{own}");
     world.end(PROJECT, 0, &report("forged"));

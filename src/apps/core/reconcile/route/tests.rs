@@ -197,6 +197,7 @@ impl World {
         let stays =
             |kind: &str, name: &Option<String>| object["kind"] != kind || object["metadata"]["name"] != json!(name);
         self.observed.builds.retain(|one| stays("Build", &one.metadata.name));
+        self.observed.claims.retain(|one| stays("PersistentVolumeClaim", &one.metadata.name));
         self.observed.jobs.retain(|one| stays("Job", &one.metadata.name));
         self.observed.releases.retain(|one| stays("Release", &one.metadata.name));
         self.observed.secrets.retain(|one| stays("Secret", &one.metadata.name));

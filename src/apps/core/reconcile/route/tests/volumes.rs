@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{World, merge};
 use crate::api::{Restored, VolumePhase, annotation};
+use crate::data_loss::{self, ANSWER, FOLDER_LOST};
 
 impl World {
     pub(super) fn edit_volume(&mut self, patch: Value) {
@@ -101,4 +102,78 @@ fn a_restored_app_waits_until_its_empty_volume_is_accepted() {
     world.edit_volume(json!({"spec": {"recovery": null}}));
     world.run();
     assert_eq!((world.replicas(), world.status().latest_release, world.is_unfilled()), (1, Some(1), false));
+}
+
+/// A running app whose volume has a disk.
+fn bound() -> World {
+    let mut world = mounting();
+    world.edit_volume(json!({}));
+    world.run();
+    edit_claim(&mut world, json!({"status": {"phase": "Bound"}}));
+    world
+}
+
+fn edit_claim(world: &mut World, patch: Value) {
+    let mut claim = json!(*world.observed.claims[0]);
+    merge(&mut claim, &patch);
+    world.put(claim);
+    world.run();
+}
+
+fn wipe(world: &mut World, reason: Option<&str>) {
+    edit_claim(world, json!({"metadata": {"annotations": {FOLDER_LOST: reason, "of-the-old-disk": "true"}}}));
+}
+
+fn answer(world: &mut World, recovery: Value) {
+    let loss = data_loss::find(&world.observed.volumes[0].status.as_ref().unwrap().conditions).map(data_loss::id);
+    world.edit_volume(json!({"metadata": {"annotations": {ANSWER: loss}}, "spec": {"recovery": recovery}}));
+    world.run();
+}
+
+fn has_old_disk(world: &World) -> bool {
+    world.observed.claims[0].metadata.annotations.iter().any(|all| all.contains_key("of-the-old-disk"))
+}
+
+#[test]
+fn a_wiped_volume_stops_its_processes_until_it_is_restored_on_a_new_disk() {
+    let mut world = bound();
+    wipe(&mut world, Some("DiskWiped"));
+    assert_eq!((world.replicas(), world.conditions()[0].as_str()), (0, "Ready False DataLost"));
+    assert!(world.status().conditions[0].message.contains("app volumes restore data --as data --app shop"));
+    answer(&mut world, json!({"from": "data"}));
+    assert_eq!((world.replicas(), world.is_unfilled(), has_old_disk(&world)), (0, true, false));
+    world.restore_is("True", "Restored");
+    assert_eq!((world.replicas(), world.conditions()[0].as_str()), (1, "Ready True Running"));
+}
+
+#[test]
+fn a_wiped_volume_keeps_its_disk_if_that_comes_back_or_is_accepted() {
+    for comes_back in [true, false] {
+        let mut world = bound();
+        wipe(&mut world, Some("DiskWiped"));
+        if comes_back {
+            wipe(&mut world, None)
+        } else {
+            answer(&mut world, Value::Null)
+        }
+        assert_eq!((world.replicas(), has_old_disk(&world)), (1, true));
+    }
+}
+
+#[test]
+fn a_volume_without_backups_may_be_wiped() {
+    let mut world = bound();
+    world.edit_volume(json!({"spec": {"backups": {"enabled": false}}}));
+    wipe(&mut world, Some("DiskWiped"));
+    assert_eq!(world.replicas(), 1);
+}
+
+#[test]
+fn a_deleted_claim_is_replaced_only_after_an_answer() {
+    let mut world = bound();
+    world.observed.claims.clear();
+    world.run();
+    assert_eq!((world.replicas(), world.observed.claims.len()), (0, 0));
+    answer(&mut world, Value::Null);
+    assert_eq!((world.replicas(), world.observed.claims.len()), (1, 1));
 }

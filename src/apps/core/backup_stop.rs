@@ -14,14 +14,17 @@ use crate::api::AppSpec;
 
 /// The type of the Volume's condition, and the reason of the App's condition `Ready` during the stop.
 pub const STOPPED_FOR_BACKUP: &str = "StoppedForBackup";
+/// The type of the condition that a Volume has for the rest of a backup that has found the files of a database in it.
+pub const HOLDS_DATABASE: &str = "HoldsDatabase";
 /// How long a backup may keep the writers stopped before it fails.
 pub const TIMEOUT: SignedDuration = SignedDuration::from_mins(30);
 /// The age at which the App's controller ignores the condition. Kubernetes has terminated the backup's pod by then.
 pub(crate) const EXPIRY: SignedDuration = SignedDuration::from_mins(32);
 
-/// Whether an app wants the writers of this volume stopped for its backups.
-pub fn is_wanted(app: &AppSpec, volume: &str) -> bool {
+/// Whether the writers of a volume stop for its backup: its app asks for that, or the backup has found a database.
+pub fn is_wanted(app: &AppSpec, volume: &str, conditions: &[Condition]) -> bool {
     app.volumes.get(volume).is_some_and(|request| request.stop_for_backup)
+        || condition::is_true(conditions, HOLDS_DATABASE)
 }
 
 /// When the running backup asked for the stop, unless it has withdrawn that.

@@ -14,6 +14,7 @@
 
 mod backup;
 mod bucket;
+mod databases;
 mod job;
 mod objects;
 mod program;

@@ -31,6 +31,8 @@ pub enum Reason {
     NoBackup,
     /// A dump needs an extension that the database lacks.
     MissingExtension,
+    /// A volume has the files of a database server, which may be running.
+    RunningDatabase,
     /// A step needs more disk space than its Job has.
     DiskSpace,
     /// A pod of a rehearsal can reach something outside the rehearsal.

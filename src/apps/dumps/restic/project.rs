@@ -7,9 +7,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use bko_apps_addons_core::job_failure::Failure;
+use bko_apps_addons_core::job_failure::{Failure, Reason};
 use bko_apps_addons_core::restic::job::PASSWORD;
 use bko_apps_addons_core::restic::{About, Kind, Owner, Saved};
+use bko_apps_core::data_loss;
 use bko_base::printable;
 use bko_runtime::http_client::{self, Proxy};
 use bko_runtime::s3::cause;
@@ -20,13 +21,13 @@ use super::job::{Done, Job, MARKER, OUTCOME, Outcome, TASK, Task, encode, partly
 use super::program::{Restic, USER};
 use super::sqlite::restore::Copies;
 use super::sqlite::save::Databases;
-use super::{objects, repository};
+use super::{databases, objects, repository};
 use crate::job::Hashed;
 
 /// The other Job may have to wait for the place, or to make the repository.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// What a claim may have at its top without having data. The first belongs to the file system.
-const NO_DATA: [&str; 2] = ["lost+found", MARKER];
+const NO_DATA: [&str; 3] = ["lost+found", MARKER, data_loss::MARKER];
 /// A server with a log of its own ignores `dump.rdb`. It takes a file of this name, in that format, as its log's base.
 const LOG: &str = "appendonly.aof";
 /// The extended attributes that a restore sets. Others, such as SELinux's labels, belong to the host, and restic fails
@@ -97,11 +98,14 @@ pub(super) fn save(job: &Job<'_>) -> anyhow::Result<()> {
 fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Result<Done> {
     let data = job.root.join(Kind::Volume.entry());
     let top = fs::metadata(&data).context("cannot read the volume")?;
-    let [lost, marker] = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
+    if let Some(program) = job.order.is_live.then(|| databases::find(&data)).flatten() {
+        bail!(Failure::new(Reason::RunningDatabase, format!("the volume has the files of {program}")));
+    }
+    let excluded = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
     let parent = parent.map_or("--force".into(), |parent| format!("--parent={}", parent.saved.snapshot));
     let databases = Databases::copy(&data, job.scratch).context("cannot write to the Job's disk")?;
     let sqlite = databases.write_index().context("cannot write to the Job's disk")?;
-    let mut arguments = vec![lost.as_str(), &marker, &parent];
+    let mut arguments = Vec::from_iter(excluded.iter().chain([&parent]).map(String::as_str));
     arguments.extend(sqlite.as_ref().map(|copies| copies.folder.as_str()));
     let (mut saved, left_out) = restic.patiently(|| restic.save_folder(job.root, &arguments))?;
     if let Some(copies) = &sqlite {
@@ -188,10 +192,10 @@ fn chosen(backup: Backup) -> anyhow::Result<About> {
 /// Returns how the owners differ.
 fn files(restic: &Restic, saved: &Saved, data: &Path) -> anyhow::Result<Option<String>> {
     let user = geteuid().as_raw();
-    let [lost, marker] = NO_DATA.map(|name| format!("--exclude=/{name}"));
+    let excluded = NO_DATA.map(|name| format!("--exclude=/{name}"));
     let (source, target) = (format!("{}:/{}", saved.snapshot, Kind::Volume.entry()), data.display().to_string());
-    let restore = ["restore", "--no-lock", &source, "--target", &target, "--sparse", "--delete", &lost, &marker];
-    restic.run(&[&restore[..], &ATTRIBUTES].concat())?;
+    let restore = ["restore", "--no-lock", &source, "--target", &target, "--sparse", "--delete"];
+    restic.run(&[&restore[..], &excluded.each_ref().map(String::as_str), &ATTRIBUTES].concat())?;
     Copies::of(restic, saved)?.apply(data)?;
     if user != 0 {
         let groups = Vec::from_iter(getgroups()?.into_iter().chain([getegid()]).map(|group| group.as_raw()));

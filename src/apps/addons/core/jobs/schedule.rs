@@ -11,6 +11,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::history::BackupPhase;
 
+/// Time for the first deploy to create its tables and files, which a restore of the cluster would not create again.
+pub(crate) const FIRST_BACKUP_DELAY: SignedDuration = SignedDuration::from_mins(3);
 const DEFAULT_SCHEDULE: &str = "0 2 * * *";
 const DEFAULT_RETENTION: &str = "14d";
 const LONGEST_RETENTION_HOURS: u32 = 3650 * 24;

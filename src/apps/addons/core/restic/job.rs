@@ -41,7 +41,7 @@ pub const ACCESS: &str = "access";
 /// How the message of a restore begins when the place was read, and has no backup at all of that data.
 pub const NO_BACKUP: &str = "there is no backup";
 
-/// What to do. A pod of the project gets only `kind`, `address`, `keeps_data`, `restore` and `empties`.
+/// What to do. A pod of the project gets only `kind`, `address`, `keeps_data`, `restore`, `empties` and `is_live`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Order {
@@ -61,6 +61,9 @@ pub struct Order {
     pub restore: String,
     /// For a restore: it takes no backup, and only deletes what its earlier attempts have left.
     pub empties: bool,
+    /// For `save`: the app may write to the files while they are read.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_live: bool,
     /// For a backup: how much older the others may be. Without it, none is deleted.
     pub retention_hours: Option<u32>,
     /// For a backup: the size of [`SCRATCH`], beyond which the pod would be evicted.

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{AppSpec, BACKUPS, Backups, DataBackups, annotation};
+use bko_apps_core::api::{AppSpec, BACKUPS, Backups, DataBackups, READY, annotation};
+use bko_apps_core::data_loss::{self, Cause};
 use bko_base::quantity::Quantity;
 use bko_base::{condition, quantity};
 use jiff::Timestamp;
@@ -13,10 +14,12 @@ use super::pass::BackupPass;
 use super::pod::Purpose;
 use super::run::{self, Task};
 use super::site::capacity;
-use super::source::BackupSource;
-use crate::job_failure::Failure;
+use super::source::{BackupSource, kind_name};
+use super::writers;
+use crate::dump::listing::{self, Listing};
+use crate::job_failure::{Failure, Reason};
 use crate::jobs::history::{self, History, StoredBackup};
-use crate::jobs::schedule::{Schedule, retention_hours};
+use crate::jobs::schedule::{FIRST_BACKUP_DELAY, Schedule, retention_hours};
 use crate::jobs::{Outcome, health};
 use crate::location::DRILL;
 use crate::restic::Kind;
@@ -92,6 +95,12 @@ fn exclusion(pass: &BackupPass<'_>) -> Option<Failure> {
 /// Why the source has no data to back up yet. A backup of an empty disk would be mistaken for the newest state.
 fn emptiness(pass: &BackupPass<'_>, is_filled: bool) -> Option<&'static str> {
     let claim = pass.observed.claim.as_ref().and_then(|claim| claim.status.as_ref()?.phase.as_deref());
+    // The volume of a destroyed app has no condition about its loss.
+    let folder = pass.observed.claim.as_ref().and_then(|claim| Cause::of_claim(&claim.metadata));
+    let is_scratch = is_opted_out(pass.source, pass.observed.app.as_ref().map(|app| &app.spec));
+    if data_loss::find(&pass.conditions).is_some() || (folder.is_some() && !is_scratch) {
+        return Some("the disk was wiped or replaced, so the earlier backups stay the newest");
+    }
     if !is_filled {
         return Some("the data has not been restored from its backup yet");
     }
@@ -148,10 +157,25 @@ fn is_due(pass: &mut BackupPass<'_>) -> bool {
     let Some(due) = schedule(pass.source).ok().and_then(|it| it.due(created, &pass.data.backups)) else {
         return false;
     };
+    let due = first_backup(pass).map_or(due, |first| first.min(due));
     if due > pass.now {
         pass.again(due.duration_since(pass.now).unsigned_abs().min(IDLE_INTERVAL));
     }
     due <= pass.now
+}
+
+/// When new data gets its first backup, since nothing could restore it before the night.
+fn first_backup(pass: &BackupPass<'_>) -> Option<Timestamp> {
+    if !pass.data.backups.is_empty() {
+        return None;
+    }
+    // An empty successor must not become the newest backup of data that was just deleted by mistake.
+    let listing = pass.observed.secrets.iter().find(|secret| secret.metadata.name.as_deref() == Some(listing::SECRET));
+    let listing = listing.and_then(Listing::of).unwrap_or_default();
+    let has_backups = !listing.of_data(kind_name(pass.source.kind), pass.source.name(), Vec::new()).is_empty();
+    let ready = condition::find_true(&pass.conditions, READY)?;
+    let is_new = !has_backups && pass.source.recovery.is_none();
+    ready.last_transition_time.0.checked_add(FIRST_BACKUP_DELAY).ok().filter(|_| is_new)
 }
 
 /// Advances the Jobs of the running backup with this name.
@@ -163,7 +187,15 @@ fn advance(pass: &mut BackupPass<'_>, name: String) -> Result<Outcome<StoredBack
     let most_bytes = u64::try_from(size).ok().map(|size| size.saturating_mul(2).max(MIN_UPLOAD_LIMIT));
     let order = Order { name: Some(name.clone()), retention_hours, most_bytes, ..Order::default() };
     let source = pass.source.name();
-    let outcome = run::advance(pass, Task { purpose: Purpose::Backup, attempt: name, source, order })?;
+    let is_second_attempt = writers::has_found_database(pass);
+    let attempt = if is_second_attempt { format!("{name}-stopped") } else { name };
+    let outcome = match run::advance(pass, Task { purpose: Purpose::Backup, attempt, source, order }) {
+        Err(failure) if failure.reason == Reason::RunningDatabase && !is_second_attempt => {
+            writers::note_database(pass, &failure.message);
+            Outcome::waiting("starting again, with the processes that write to the volume stopped")
+        }
+        outcome => outcome?,
+    };
     Ok(outcome.map(|report| stored(report, pass.source.kind)))
 }
 

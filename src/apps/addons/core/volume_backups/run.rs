@@ -202,7 +202,8 @@ impl<'a> Run<'a> {
             // The project can read this order, so it says nothing of the backup location.
             let Order { kind, keeps_data, restore, empties, .. } = self.order.clone();
             let address = SocketAddr::new(ip, PORT).to_string();
-            let order = Order { kind, keeps_data, restore, empties, address, ..Order::default() };
+            let is_live = self.purpose == Purpose::Backup && !from_snapshot && !self.stops_writers(pass);
+            let order = Order { kind, keeps_data, restore, empties, is_live, address, ..Order::default() };
             let mut client = pod::client_job(pass, site, self.purpose, (&name, from_snapshot), &order)?;
             if self.stops_writers(pass) && !from_snapshot {
                 client.spec.get_or_insert_default().active_deadline_seconds = Some(writers::deadline_seconds(pass));

@@ -301,3 +301,31 @@ fn a_fetch_has_a_pod_without_the_claim_while_it_is_asked_for() {
     world.annotate("other", "");
     assert!(world.is_at_rest() && world.source().conditions.len() == 1);
 }
+
+#[test]
+fn new_data_is_backed_up_three_minutes_after_it_is_ready() {
+    for kind in ["Volume", "Redis", "ObjectBucket"] {
+        let mut world = World::new(kind, json!({"persistent": true}));
+        world.wait(10);
+        let ready = bko_base::condition::new("Ready", true, "Ready", "", None, world.now);
+        world.object["status"]["conditions"] = json!([ready]);
+        world.wait(2);
+        assert!(world.is_at_rest(), "{kind}");
+        world.wait(1);
+        assert_eq!((world.source().data.backups.len(), world.all("Job", TRUSTED).len()), (1, 1), "{kind}");
+    }
+}
+
+#[test]
+fn lost_data_is_not_backed_up_by_its_schedule_or_on_request() {
+    for kind in ["Volume", "Redis", "ObjectBucket"] {
+        let mut world = World::new(kind, json!({"persistent": true}));
+        let loss =
+            bko_apps_core::data_loss::Cause::Wiped.condition(world.source().kind.into(), "shop", "data", world.now);
+        world.object["status"]["conditions"] = json!([loss]);
+        world.wait(24 * 60);
+        assert!(world.source().data.backups.is_empty(), "{kind}");
+        world.annotate("backup-at", "1");
+        assert!(world.is_at_rest() && world.source().data.backups[0].phase == "Failed", "{kind}");
+    }
+}

@@ -1,4 +1,4 @@
-//! Has the processes that write to a volume with `stopForBackup` stopped while a backup reads its files.
+//! Has the processes that write to a volume with `stopForBackup` or a database stopped while a backup reads its files.
 //!
 //! In: a pass over the volume, and the project's pods. Out: the condition that the App's controller obeys. IO: none.
 //!
@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use bko_apps_core::api::{AppPhase, label};
-use bko_apps_core::backup_stop::{self, STOPPED_FOR_BACKUP, TIMEOUT};
+use bko_apps_core::backup_stop::{self, HOLDS_DATABASE, STOPPED_FOR_BACKUP, TIMEOUT};
+use bko_base::condition;
 use bko_workload::fields::MetadataExt as _;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
@@ -28,7 +29,21 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Whether the backups of this source stop its writers.
 pub(super) fn must_stop(pass: &BackupPass<'_>) -> bool {
     let app = pass.observed.app.as_ref().filter(|_| pass.source.kind == Kind::Volume);
-    app.is_some_and(|app| backup_stop::is_wanted(&app.spec, pass.source.name()))
+    has_found_database(pass)
+        || app.is_some_and(|app| backup_stop::is_wanted(&app.spec, pass.source.name(), &pass.source.conditions))
+}
+
+/// Whether the first attempt of the running backup has found a database, which it could not read consistently.
+pub(super) fn has_found_database(pass: &BackupPass<'_>) -> bool {
+    condition::is_true(&pass.source.conditions, HOLDS_DATABASE)
+}
+
+/// Makes the next attempt of the running backup stop the writers.
+pub(super) fn note_database(pass: &mut BackupPass<'_>, finding: &str) {
+    let message = format!("{finding}, so the processes that write to it stop for its backup");
+    pass.set_condition(HOLDS_DATABASE, true, HOLDS_DATABASE, &message);
+    pass.event(false, HOLDS_DATABASE, &message);
+    pass.again(POLL_INTERVAL);
 }
 
 /// Asks for the stop. Returns what the backup waits for, or `None` once nothing writes to the volume.
@@ -56,7 +71,7 @@ pub(super) fn keep_stopped(pass: &mut BackupPass<'_>) -> Result<(), Failure> {
         age(pass).ok_or_else(|| Failure::other("the volume's processes were not stopped for the whole backup"))?;
     if age > TIMEOUT {
         let why = format!("the volume was not read within {} minutes, so its processes start again", TIMEOUT.as_mins());
-        return Err(Failure::other(why).hint("use a storage class with snapshots, or turn off stopForBackup"));
+        return Err(Failure::other(why).hint("use a storage class with snapshots, or move the database to an add-on"));
     }
     if let Some(pod) = pass.site().and_then(|site| writer(pass, site)) {
         return Err(Failure::other(format!("the pod {pod} mounted the volume while the backup was reading it")));
@@ -72,7 +87,11 @@ pub(super) fn deadline_seconds(pass: &BackupPass<'_>) -> i64 {
 
 /// Withdraws the stop, unless this pass has renewed it for a backup that still runs.
 pub(super) fn release(pass: &mut BackupPass<'_>) {
-    let is_needed = pass.stops_writers && history::running(&pass.data.backups).is_some();
+    let is_running = history::running(&pass.data.backups).is_some();
+    if !is_running {
+        pass.remove_condition(HOLDS_DATABASE);
+    }
+    let is_needed = pass.stops_writers && is_running;
     if !is_needed && backup_stop::asked_at(&pass.conditions).is_some() {
         pass.set_condition(STOPPED_FOR_BACKUP, false, "Resumed", "no backup is reading the volume");
     }

@@ -4,7 +4,8 @@ use bko_apps_core::backup_stop::asked_at;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use super::world::{PROJECT, World, read, report};
+use super::world::{PROJECT, World, order, read, report};
+use crate::job_failure::{Failure, Reason};
 use crate::names::BACKUP_NAMESPACE as TRUSTED;
 
 fn pod(name: &str, read_only: bool) -> Pod {
@@ -38,6 +39,27 @@ fn reading() -> World {
     world.settle();
     world.run(PROJECT);
     world
+}
+
+#[test]
+fn a_backup_that_finds_a_database_begins_again_with_its_writers_stopped() {
+    let mut world = World::new("Volume", json!({}));
+    world.site.pods = vec![pod("db", false)];
+    world.annotate("backup-at", "1");
+    world.run(TRUSTED);
+    assert!(order(&world.job(PROJECT)).is_live && !is_stopped(&world));
+    world.end(PROJECT, 1, &Failure::new(Reason::RunningDatabase, "the volume has the files of PostgreSQL").encode());
+    world.says("HoldsDatabase", "HoldsDatabase", "PostgreSQL");
+    world.run(TRUSTED);
+    assert!(is_stopped(&world) && world.all("Job", PROJECT).is_empty(), "db still runs");
+    world.site.pods.pop();
+    world.settle();
+    assert!(!order(&world.job(PROJECT)).is_live);
+    world.end(PROJECT, 0, "");
+    world.end(TRUSTED, 0, &report("20260101-120000"));
+    let source = world.source();
+    assert_eq!(Vec::from_iter(source.data.backups.iter().map(|backup| &backup.phase)), ["Proved"]);
+    assert!(!is_stopped(&world) && source.conditions.iter().all(|it| it.type_ != "HoldsDatabase"));
 }
 
 #[test]

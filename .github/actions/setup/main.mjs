@@ -10,9 +10,10 @@ const SETTINGS = [
   "repo", "name", "arch", "untrusted",
 ];
 
-// The command of `exec`: it writes its variables, and runs until the file `wanted` is removed.
+// The command of `exec`: it writes its variables and the folder of its Docker wrappers, and runs until the file `wanted` is removed.
 const HOLD = `
   printf '%s\\n' "BUILDX_CONFIG=$BUILDX_CONFIG" "BUILDX_BUILDER=$BUILDX_BUILDER" "DOCKER_BUILDKIT=$DOCKER_BUILDKIT" >"$0/new"
+  printf '%s\\n' "\${PATH%%:*}" >"$0/path"
   mv "$0/new" "$0/variables"
   while [ -e "$0/wanted" ]; do sleep 1; done`;
 
@@ -93,4 +94,5 @@ if (fs.existsSync(file("exit"))) {
   }
 } else {
   fs.appendFileSync(variablesFile, fs.readFileSync(file("variables")));
+  if (process.env.GITHUB_PATH) fs.appendFileSync(process.env.GITHUB_PATH, fs.readFileSync(file("path")));
 }

@@ -4,11 +4,13 @@
 //! the command's process. The user's Docker configuration is only read.
 
 mod buildx_config;
+mod local_images;
 mod renewal;
 mod signals;
 
 use std::ffi::OsString;
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -94,6 +96,7 @@ async fn exec(mut args: ExecArgs, global: &Global) -> Result<u8, Failure> {
     let hidden = if route.untrusted { build.surroundings.hidden.clone() } else { Vec::new() };
     let config = build.private.path("buildx");
     buildx_config::create(&config, build.builders.as_deref())?;
+    let wrappers = build.private.path("docker");
 
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let mut lease = Lease::new(build, config);
@@ -103,7 +106,7 @@ async fn exec(mut args: ExecArgs, global: &Global) -> Result<u8, Failure> {
         opened = lease.open(narrator) => Ok(opened),
     };
     let ended = match opened {
-        Ok(Ok(())) => supervise(&args, &hidden, &mut lease, &mut signals, narrator).await,
+        Ok(Ok(())) => supervise(&args, (&hidden, &wrappers), &mut lease, &mut signals, narrator).await,
         Ok(Err(error)) if is_old_buildx(&error) => {
             Err(Failure::new(Code::Failed, error).hint("exec needs docker buildx 0.14 or later"))
         }
@@ -123,7 +126,7 @@ async fn exec(mut args: ExecArgs, global: &Global) -> Result<u8, Failure> {
 /// Runs the command to its end with this process's standard streams, and renews the lease meanwhile.
 async fn supervise(
     args: &ExecArgs,
-    hidden: &[OsString],
+    (hidden, wrappers): (&[OsString], &Path),
     lease: &mut Lease,
     signals: &mut Signals,
     narrator: &ProgressPrinter,
@@ -133,6 +136,7 @@ async fn supervise(
     for name in hidden {
         command.env_remove(name);
     }
+    command.env("PATH", local_images::wrap_clients(wrappers).await?);
     let mut child = match command.args(arguments).envs(lease.variables()).spawn() {
         Ok(child) => child,
         Err(error) => return Ok(report_start_failure(&program.to_string_lossy(), error)),
@@ -140,7 +144,11 @@ async fn supervise(
     let exited = signals.forward_until_exit(&mut child);
     let renew = async || lease.renew().await;
     let status = renewal::repeat_during(exited, args.renew_interval, renew, |text| narrator.warn(text)).await;
-    Ok(bko_runtime::os::code(status.context("cannot wait for the command")?))
+    let code = bko_runtime::os::code(status.context("cannot wait for the command")?);
+    if code != 0 && local_images::has_restricted(wrappers) {
+        narrator.warn(local_images::ADVICE);
+    }
+    Ok(code)
 }
 
 /// Prints why the command did not start, and returns the exit code that a shell would.

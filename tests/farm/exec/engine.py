@@ -1,4 +1,4 @@
-"""A stand-in for the few calls of the Docker engine's API that loading an image needs. It cannot build.
+"""A stand-in for the few calls of the Docker engine's API that loading and listing images need. It cannot build.
 
 Usage: engine.py SOCKET FILE. It appends the tags of each image that is loaded to FILE, one on each line.
 """
@@ -9,6 +9,8 @@ import socketserver
 import sys
 import tarfile
 from http.server import BaseHTTPRequestHandler
+
+TAGS: set[str] = set()
 
 
 class Engine(BaseHTTPRequestHandler):
@@ -39,6 +41,8 @@ class Engine(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if self.path.endswith(("/_ping", "/info", "/version")):
             self.answer(200, {"OSType": "linux", "ApiVersion": "1.47"})
+        elif "/images/json" in self.path:
+            self.answer(200, [{"Id": "sha256:" + "0" * 64, "RepoTags": [tag], "RepoDigests": []} for tag in TAGS])
         else:
             self.answer(404, {"message": f"the stand-in has no {self.path}"})
 
@@ -50,8 +54,10 @@ class Engine(BaseHTTPRequestHandler):
         with tarfile.open(fileobj=io.BytesIO(self.chunked_body())) as archive:
             manifest = archive.extractfile("manifest.json")
             images = json.load(manifest) if manifest else []
+        tags = [tag for image in images for tag in image["RepoTags"] or []]
+        TAGS.update(tags)
         with open(sys.argv[2], "a", encoding="utf-8") as loaded:
-            loaded.writelines(f"{tag}\n" for image in images for tag in image["RepoTags"] or [])
+            loaded.writelines(f"{tag}\n" for tag in tags)
         self.answer(200, {"stream": "Loaded image\n"})
 
     def address_string(self) -> str:

@@ -56,6 +56,13 @@ pub(crate) async fn a_makefile_builds_unchanged_and_a_kill_leaves_docker_as_it_w
     user.builds_twice(|| exec(&farm, &user, &["--", "make"])).await?;
     ensure!(is_released(&farm)?, "a build is not released");
 
+    // The daemon refuses this before it asks any registry.
+    let stale = format!("{BUILD} && echo 'FROM shop:plain' | docker build -");
+    let refused = tokio::process::Command::from(exec(&farm, &user, &["--", "sh", "-c", &stale])).output().await?;
+    let said = String::from_utf8_lossy(&refused.stderr);
+    let is_explained = said.contains("shop:plain\" denied by policy") && said.contains("Push it first");
+    ensure!(!refused.status.success() && is_explained, "{said}");
+
     let before = user.configuration().await?;
     let script = format!("{BUILD} && touch ~/ready && read -r line");
     let mut child = until_ready(&user, exec(&farm, &user, &["--", "sh", "-c", &script])).await?;

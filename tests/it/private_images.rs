@@ -43,8 +43,8 @@ fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
         ["images.registry=r.example", "imagePullSecrets=login", "apps.addons.images.redis.8=r.example/team/kv:8"];
     let config = configuration(&apps(&mirror)).unwrap();
     assert_eq!(config.addons.redis["8"], format!("{RELAYED}/kv:8"));
-    for image in [&config.buildctl_image, &config.builder] {
-        assert!(image.starts_with("registry.bko-apps.svc:5001/"), "{image}");
+    for (image, port) in [(&config.buildctl_image, 5001), (&config.builder, 5002)] {
+        assert!(image.starts_with(&format!("registry.bko-apps.svc:{port}/")), "{image}");
     }
 
     let external = apps(&[&mirror[..], &["apps.registry.external=r.example/apps"]].concat());
@@ -56,7 +56,7 @@ fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
 }
 
 #[test]
-fn the_daemon_of_a_preview_reaches_the_relay_only_if_the_default_builder_comes_from_there() {
+fn the_daemon_of_a_preview_reaches_no_relayed_image_but_the_default_builder() {
     let (mirror, login) = ("images.registry=r.example", "imagePullSecrets=login");
     for (set, want) in [
         (&["apps.privateImages.list=r.example/team/postgres:17"][..], false),
@@ -64,11 +64,12 @@ fn the_daemon_of_a_preview_reaches_the_relay_only_if_the_default_builder_comes_f
         (&[mirror, login, "apps.registry.external=r.example/apps"], false),
     ] {
         let rendered = apps(set);
-        let reaches = |policy: &str| {
+        let reaches = |policy: &str, port: u16| {
             let spec = &body(&rendered, &format!("NetworkPolicy buildkit-builds/{policy}"))["spec"];
-            list(&spec["egress"][0]["ports"]).any(|open| open["port"] == 5001)
+            list(&spec["egress"][0]["ports"]).any(|open| open["port"] == port)
         };
-        assert_eq!(["bko-apps-previews", "bko-apps-daemons"].map(reaches), [want, true], "{set:?}");
+        assert_eq!([5001, 5002].map(|port| reaches("bko-apps-previews", port)), [false, want], "{set:?}");
+        assert_eq!([5001, 5002].map(|port| reaches("bko-apps-daemons", port)), [true, want], "{set:?}");
     }
 }
 

@@ -146,6 +146,8 @@ fn cache(builder: &str) -> String {
 }
 
 fn cache_at(builder: &str, target: &str) -> String {
+    // The relay serves the same builder on both ports.
+    let builder = builder.replace("bko-apps.svc:5002/", "bko-apps.svc:5001/");
     let id = hex::encode(Sha256::digest(builder).split_at(4).0);
     format!("--mount=type=cache,id=cnb-{id},target={target},mode=0777,sharing=locked")
 }

@@ -31,8 +31,10 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
     let is_bundled = values.get("apps.registry.external").is_some_and(|external| external == "");
     let trusted = list("registries.ownAuthority");
     let mut needed = vec![json!(REGISTRY)];
-    // The default builder may come through the relay.
-    needed.extend((!private_images::images(values).is_empty()).then(|| json!(relayed::HOST)));
+    let private = private_images::images(values);
+    let builder = values.get("apps.builder").and_then(Value::as_str).unwrap_or_default();
+    needed.extend((!private.is_empty()).then(|| json!(relayed::HOST)));
+    needed.extend(private.contains(&builder).then(|| json!(relayed::BUILDER_HOST)));
     needed.retain(|host| !trusted.contains(host));
     if is_bundled && !needed.is_empty() {
         brought.push(("registries.ownAuthority", Value::from([trusted, needed].concat())));

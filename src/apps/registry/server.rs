@@ -53,6 +53,12 @@ pub struct RegistryArgs {
     /// File in JSON with the images of other registries to relay, and their logins
     #[arg(long, value_name = "FILE")]
     relay: Option<PathBuf>,
+    /// One of those images, which --builder-listen serves alone, for the builds of forks
+    #[arg(long, value_name = "IMAGE", requires = "relay")]
+    relay_builder: Option<String>,
+    /// Address that serves --relay-builder
+    #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(5002))]
+    builder_listen: ListenAddress,
     /// Time between collections; 0s for none
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = humantime::parse_duration)]
     collect_every: Duration,
@@ -115,7 +121,18 @@ impl RegistryArgs {
         let mut routes = sources::routes(&self.data, key.clone())?.merge(collections);
         routes = routes.merge(orders::routes(key.clone(), global.clone(), shutdown.closing.clone()));
         if let Some(file) = &self.relay {
-            routes = routes.merge(relay::routes(file).with_context(|| format!("--relay {}", file.display()))?);
+            let relay = |only| relay::routes(file, only).with_context(|| format!("--relay {}", file.display()));
+            routes = routes.merge(relay(None)?);
+            if let Some(builder) = &self.relay_builder {
+                let (listener, tls) = (bind(self.builder_listen)?, Some(certificate.acceptor()?));
+                tokio::spawn(http::run(
+                    listener,
+                    relay(Some(builder.as_str()))?,
+                    bounds(),
+                    tls,
+                    shutdown.closing.clone(),
+                ));
+            }
         }
         let (mut distribution, sweeping) = (None, Arc::new(Mutex::new(())));
         if let Some(settings) = self.settings(&key, tls)? {

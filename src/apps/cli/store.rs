@@ -28,6 +28,11 @@ pub(super) enum RegistryVerb {
         /// A file that `bundle create --add-image` wrote
         file: PathBuf,
     },
+    /// Delete an image under farm/, unless an app or a release uses it
+    Rm {
+        /// farm/NAME/IMAGE:TAG, or farm/NAME/IMAGE for all its tags and untagged images
+        image: String,
+    },
     /// Delete unused images and sources
     Collect {
         /// If the disk is at least 68% full, also delete the images and sources of old releases. You can then no longer
@@ -53,6 +58,10 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
             let values = json!({"registries": {"mirrors": mirrors}});
             cli.say("Builds use these images if the installation has these values:");
             cli.show(&values, &values.to_string())
+        }
+        RegistryVerb::Rm { image } => {
+            let said = store::remove(&cli.cluster("`app registry`").await?, &image).await?;
+            cli.show(&json!({"message": said}), &said)
         }
         RegistryVerb::Collect { trim_releases } => {
             let client = cli.cluster("`app registry`").await?;

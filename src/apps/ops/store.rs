@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bko_apps_core::api::App;
-use bko_apps_core::config::{KEY_SECRET, NAMESPACE, STORE_PROXY};
+use bko_apps_core::config::{KEY_SECRET, NAMESPACE, REGISTRY, STORE_PROXY};
 use bko_apps_core::project::{self, User};
 use bko_apps_core::validate;
 use bko_base::printable;
@@ -52,6 +52,19 @@ pub(crate) async fn trim(client: &Client) -> Outcome<String> {
             .hint("upgrade the installation with `bko-install cluster init`"));
     }
     accepted("trim releases", answer)
+}
+
+/// Deletes a repository under `farm/`, or one tag of it, and collects.
+pub(crate) async fn remove(client: &Client, image: &str) -> Outcome<String> {
+    let token = User::Admin.token(&key(client).await?);
+    let name = image.strip_prefix(REGISTRY).map_or(image, |path| path.trim_start_matches('/'));
+    let query = url::form_urlencoded::Serializer::new(String::new()).append_pair("image", name).finish();
+    let answer = send(client, Method::POST, &format!("/remove?{query}"), &token, None).await?;
+    if answer.0 == StatusCode::NOT_FOUND && answer.1.is_empty() {
+        return Err(because(Reason::Unavailable, "the registry is too old to remove images")
+            .hint("upgrade the installation with `bko-install cluster init`"));
+    }
+    accepted("remove the image", answer)
 }
 
 pub(crate) async fn key(client: &Client) -> Outcome<Vec<u8>> {

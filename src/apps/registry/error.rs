@@ -28,6 +28,8 @@ pub(crate) enum Error {
     ReplaceLine { name: &'static str, found: String },
     #[error("the node's /etc/hosts was replaced by another file, which this container sees after its restart")]
     FollowHosts,
+    #[error(transparent)]
+    Remove(crate::collect::RemovalError),
 }
 
 impl Error {

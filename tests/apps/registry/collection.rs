@@ -2,9 +2,10 @@
 
 use bko_apps_core::api::BuildPhase;
 use bko_apps_core::project::{User, repository_path};
+use reqwest::Method;
 
 use crate::cluster::release;
-use crate::support::{BLOG, Image, SHOP, Server, Session, VERSIONS, age, digest, hash, until};
+use crate::support::{BLOG, Image, SHOP, Server, Session, VERSIONS, age, digest, hash, status, until};
 
 async fn project<'a>(server: &'a Server, id: &str) -> Session<'a> {
     server.session(&User::Push(id.into()), &[&repository_path(id)]).await
@@ -48,6 +49,13 @@ async fn what_is_named_stays_whole_and_the_rest_is_freed() {
         let starts = server.starts();
         assert_eq!(server.collect().await.0, 200);
         assert_eq!(server.starts(), starts, "nothing to remove, so no restart");
+
+        let remove = async || status(server.call(&User::Admin, Method::POST, "/remove?image=farm/team:v1")).await;
+        server.cluster.lock().unwrap().releases.push(release(&base.digest()));
+        assert!(remove().await == 400 && farm.has(&base).await, "a release uses it");
+        server.cluster.lock().unwrap().releases.retain(|it| !it.spec.image.reference.contains(&base.digest()));
+        assert_eq!(remove().await, 200);
+        assert!(farm.get("manifests/v1").await == 404 && !is_on_disk(&server, &base));
     }
 }
 

@@ -65,19 +65,30 @@ pub(super) fn is_older(changed: SystemTime, age: Duration, now: SystemTime) -> b
     now.duration_since(changed).is_ok_and(|passed| passed > age)
 }
 
-/// The manifests and tags that may go. Only repositories of projects lose any.
-pub(super) fn unkept_images<'a>(named: &Named, images: &'a Images, now: SystemTime) -> Vec<Unkept<'a>> {
-    let mut pending: Vec<&String> = named.digests.iter().collect();
-    for Repository { path, tags, .. } in &images.repositories {
-        let in_use = tags.iter().filter(|(tag, _)| named.tags.contains(&format!("{path}:{tag}")));
-        pending.extend(in_use.map(|(_, revision)| revision));
-    }
-    let mut kept = BTreeSet::new();
+/// These manifests, and all that they name at any depth.
+pub(super) fn with_children<'a>(images: &'a Images, mut pending: Vec<&'a String>) -> BTreeSet<&'a String> {
+    let mut found = BTreeSet::new();
     while let Some(digest) = pending.pop() {
-        if kept.insert(digest) {
+        if found.insert(digest) {
             pending.extend(images.references.get(digest).into_iter().flatten());
         }
     }
+    found
+}
+
+/// All parts of the images that the cluster names.
+pub(super) fn in_use<'a>(named: &'a Named, images: &'a Images) -> BTreeSet<&'a String> {
+    let mut roots: Vec<&String> = named.digests.iter().collect();
+    for Repository { path, tags, .. } in &images.repositories {
+        let in_use = tags.iter().filter(|(tag, _)| named.tags.contains(&format!("{path}:{tag}")));
+        roots.extend(in_use.map(|(_, revision)| revision));
+    }
+    with_children(images, roots)
+}
+
+/// The manifests and tags that may go. Only repositories of projects lose any.
+pub(super) fn unkept_images<'a>(named: &Named, images: &'a Images, now: SystemTime) -> Vec<Unkept<'a>> {
+    let kept = in_use(named, images);
     let prefix = repository_path("");
     let unkept = |repository: &'a Repository| {
         let id = repository.path.strip_prefix(&prefix)?;
@@ -101,7 +112,7 @@ pub(super) fn has_loose_blobs(images: &Images, now: SystemTime) -> bool {
     images.blobs.iter().any(|(digest, blob)| !held.contains(digest) && is_older(blob.changed, HOUR, now))
 }
 
-/// The bytes of the images under `farm/`, which no collection deletes.
+/// The bytes of the images under `farm/`, which are deleted only by name.
 pub(super) fn farm_bytes(images: &Images) -> u64 {
     let repositories = images.repositories.iter().filter(|repository| repository.path.starts_with("farm/"));
     let manifests = repositories.flat_map(|repository| &repository.revisions);

@@ -75,6 +75,12 @@ values:
     format: cidr
     default: []
     description: Addresses of the cluster's own servers, which builds and apps reach only at the ports of the edge; a first init on one server sets them
+  network.nodeNetworks:
+    type: list
+    items: string
+    format: cidr
+    default: []
+    description: Public addresses of the nodes and their pods, which are closed to builds and apps; each init reads them from the Nodes
   proxy.http:
     type: string
     format: proxy

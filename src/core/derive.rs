@@ -2,7 +2,7 @@
 //!
 //! In: the values so far, and lists that the shell has read. Out: a default. IO: none.
 //!
-//! A default is read once. The record keeps it among the defaults that the installation began with, so it is the same
+//! A default is read once, unless it follows the cluster. The record keeps it among the defaults that the installation began with, so it is the same
 //! in later runs, and the profile and the user win over it. Such a value has no `earlierDefaults`.
 
 use std::collections::BTreeSet;
@@ -29,6 +29,8 @@ pub struct Derivation {
     pub read: fn(&Values, &Observed) -> Option<Value>,
     /// See [`late`](Self::late).
     pub is_late: bool,
+    /// See [`following`](Self::following).
+    pub is_following: bool,
 }
 
 impl Derivation {
@@ -38,7 +40,7 @@ impl Derivation {
         lists: &'static [&'static str],
         read: fn(&Values, &Observed) -> Option<Value>,
     ) -> Self {
-        Self { value, lists, read, is_late: false }
+        Self { value, lists, read, is_late: false, is_following: false }
     }
 
     /// One that later runs read too, until it has found something. It must find nothing unless a switch is on that
@@ -48,13 +50,19 @@ impl Derivation {
         Self { is_late: true, ..self }
     }
 
+    /// One that every run reads anew.
+    #[must_use]
+    pub const fn following(self) -> Self {
+        Self { is_late: true, is_following: true, ..self }
+    }
+
     /// Whether a run reads it. `is_new` is said of its family, `is_kept` of what an earlier run has read, and `unset`
     /// are the names that this run is to forget.
     pub fn is_due(&self, is_new: bool, is_kept: bool, unset: &[String]) -> bool {
         let names_it = |name: &String| {
             self.value.strip_prefix(name.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
-        is_new || if is_kept { unset.iter().any(names_it) } else { self.is_late }
+        is_new || self.is_following || if is_kept { unset.iter().any(names_it) } else { self.is_late }
     }
 }
 
@@ -104,6 +112,7 @@ mod tests {
         assert!(!plain.is_due(false, false, &unset("a.bc")) && !plain.is_due(false, true, &unset("a.b")));
         assert!(plain.is_due(false, true, &unset("a.bc")) && plain.is_due(false, true, &unset("a")));
         assert!(plain.late().is_due(false, false, &[]) && !plain.late().is_due(false, true, &[]));
+        assert!(plain.following().is_due(false, true, &[]));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! In: a rendered installation, and what a cluster showed. Out: [`FAMILY`]. IO: only in `probe`.
 
+mod addresses;
 mod admission;
 pub mod caches;
 pub mod check;
@@ -39,7 +40,7 @@ pub const FAMILY: Family = Family {
     check: preflight::check,
     brings: |_| Vec::new(),
     images: daemon::images,
-    derivations: &[storage::KEEP_FREE],
+    derivations: &[storage::KEEP_FREE, addresses::NODE_NETWORKS],
     kubernetes: None,
     work: Some(Work { plural: "builds", is_running: has_builds }),
     how_work_ends: "wait until the builds have finished",

@@ -47,6 +47,9 @@ pub(super) async fn add(
     let paths: BTreeSet<&str> = due.iter().flat_map(|it| it.lists).copied().collect();
     let observed = look(cluster, paths, is_first).await;
     let observed = observed.map_err(|error| session::failure(InstallError::Observe(vec![error])))?;
+    // A run that may not read the cluster keeps what an earlier one has read.
+    let is_listed = |path: &&str| matches!(observed.list(path), Listed::Items(_));
+    due.retain(|it| !it.is_following || it.lists.iter().all(is_listed));
     // What a backup has brought along is of another cluster.
     let kept = recorded.defaults.len();
     recorded.defaults.retain(|name, _| due.iter().all(|it| it.value != name.as_str()));

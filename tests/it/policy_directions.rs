@@ -32,3 +32,27 @@ fn no_installed_policy_with_both_directions_has_its_own_pods_as_peers() {
         }
     }
 }
+
+#[test]
+fn the_backup_jobs_of_a_project_reach_private_addresses_only_at_the_backup_location() {
+    let recipient = "backup.recipients=age16k4nyayu6mtu5rffjpg52g3ncyx29hxrhg37a2d64u9f4hrmhcsqk9a7gm";
+    for (endpoint, network, port, namespace) in [
+        ("http://10.0.0.9:9000", "10.0.0.9/32", 9000, None),
+        ("https://s3.example.com/base", "0.0.0.0/0", 443, None),
+        ("http://minio.storage.svc:80", "0.0.0.0/0", 80, Some("storage")),
+    ] {
+        let (endpoint, nodes) = (format!("backup.endpoint={endpoint}"), "network.nodeNetworks=198.20.0.1/32");
+        let rendered = apps(&["backup.url=s3://backups/one", "backup.secret=s3", recipient, &endpoint, nodes]);
+        let egress = |name: &str| {
+            let policy = rendered.objects.iter().find(|object| object.id.name == name).unwrap();
+            Vec::from_iter(list(&policy.body["spec"]["egress"]))
+        };
+        let rules = egress("bko-apps-egress");
+        assert_eq!(rules[3], egress("buildkit-operator-daemon-egress")[1], "the internet");
+        assert!(list(&rules[3]["to"][0]["ipBlock"]["except"]).any(|closed| closed == "198.20.0.1/32"));
+        let location = rules[4 + usize::from(namespace.is_some())];
+        assert!(location["to"][1]["ipBlock"]["cidr"] == network && location["ports"][0]["port"] == port, "{location}");
+        let whole = &rules[4]["to"][0]["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"];
+        assert_eq!(whole.as_str(), namespace);
+    }
+}

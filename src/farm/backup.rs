@@ -64,9 +64,6 @@ async fn observe(installation: &Installation) -> Result<Vec<Saved>> {
 
 /// The record of resets. Without it, a restored farm would import the cold cache of a removed project.
 async fn resets(installation: &Installation) -> Result<Option<Value>> {
-    if installation.text("s3.bucket").is_empty() {
-        return Ok(None);
-    }
     let (namespace, name) = (installation.text("namespaces.builds"), generation::CONFIG_MAP);
     api::get(&installation.client, &format!("/api/v1/namespaces/{namespace}/configmaps/{name}")).await
 }

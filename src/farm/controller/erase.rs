@@ -61,7 +61,8 @@ impl Controller {
         if self.discard_copies(key).await? {
             return Ok(COPIES);
         }
-        let renames = request.is_reset() && self.settings.cold_cache.is_some() && cold_cache::is_entitled(key);
+        // A farm without a bucket may have had one, and get it again.
+        let renames = request.is_reset() && cold_cache::is_entitled(key);
         let resets = if renames { Some(self.read_resets().await?) } else { None };
         let Some(project) = self.confirm_discard(valid.project, request).await? else { return Ok(State::Changed) };
         if let Some(resets) = resets {
@@ -94,7 +95,9 @@ impl Controller {
     /// The snapshots to delete. One that is being deleted restores nothing, so its driver is not waited for.
     async fn live_snapshots(&self, key: &ProjectKey, request: &Discard) -> Result<Vec<DynamicObject>, ReconcileError> {
         let (mut found, mut params) = (Vec::new(), ListParams::default().limit(PAGE));
-        if self.settings.snapshots.class.is_empty() || volume::is_copy(key.as_str()) {
+        // Snapshots of an earlier class would restore the cache as soon as a class is set again.
+        let may_have_snapshots = request.is_reset() || !self.settings.snapshots.class.is_empty();
+        if !may_have_snapshots || volume::is_copy(key.as_str()) {
             return Ok(found);
         }
         loop {

@@ -1,7 +1,7 @@
 //! The ConfigMap that remembers the resets of cold caches beyond the life of their projects.
 //!
 //! In: resets from the leader. Out: a project's last reset, for routes. IO: one write per reset, and one read per
-//! project, replica and reset. Without a bucket it is never used.
+//! project, replica and reset. Without a bucket it is only written.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Mutex;

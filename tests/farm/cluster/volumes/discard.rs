@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use bko_farm_core::api::{BuildProject, Discard, DiscardScope};
+use bko_farm_core::cold_cache::generation::CONFIG_MAP;
 use bko_farm_core::discard::{self, Progress};
 use bko_farm_core::snapshot::object;
 use bko_testkit::server::{KEY, REPO};
 use bko_testkit::{Cluster, eventually};
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
@@ -60,7 +62,7 @@ pub(crate) async fn a_reset_waits_for_builds_and_leaves_nothing_to_restore(clust
 }
 
 async fn prune_and_remove(cluster: &Cluster) -> Result<()> {
-    let rig = Rig::start(cluster, "reset", &["--snapshot-class=csi", "--s3-bucket=cold"]).await?;
+    let rig = Rig::start(cluster, "reset", &["--snapshot-class=csi", "--s3-bucket=cold", "--s3-shared-key"]).await?;
     let snapshots = Api::<DynamicObject>::namespaced_with(cluster.client(), &rig.farm.namespace, &object::resource());
     let (poisoned, fork) = (format!("snap-{KEY}-1"), format!("fork{KEY}"));
     snapshot(&snapshots, &poisoned).await?;
@@ -118,6 +120,8 @@ pub(crate) async fn rm_waits_for_the_builds_of_clones_and_deletes_an_orphan(clus
     rig.server.complete(&spilled).await?;
     rm.reaches(&rig, Progress::Finished).await?;
     ensure!(rig.claims.list(&ListParams::default()).await?.items.is_empty());
+    let resets = Api::<ConfigMap>::namespaced(cluster.client(), &rig.farm.namespace).get(CONFIG_MAP).await?;
+    ensure!(resets.data.unwrap_or_default().contains_key(KEY), "a reset without a bucket was not recorded");
 
     rig.create("porphan", json!({"tier": "hot"})).await?;
     rig.claim("porphan", "a claim", Value::is_object).await?;

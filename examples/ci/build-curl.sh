@@ -261,8 +261,14 @@ if [ -n "$(field bucket)" ]; then
     [ -z "$(field endpointUrl)" ] || cache="$cache,endpoint_url=$(field endpointUrl),use_path_style=true"
     case $url in
     https://* | http://127.0.0.1:* | http://localhost:*)
-        # The daemon has the bucket's key: buildx need not ask the cloud's metadata service for one.
+        # The farm provides the key: buildx need not ask the cloud's metadata service for one.
         case $* in *type=s3*) ;; *) export AWS_EC2_METADATA_DISABLED="${AWS_EC2_METADATA_DISABLED:-true}" ;; esac
+        if [ -n "$(field accessKeyId)" ]; then
+            cache="$cache,access_key_id=$(field accessKeyId),secret_access_key=$(field secretAccessKey)"
+            cache="$cache,session_token=$(field sessionToken)"
+            case $answer in *'"importUnprefixed":true'*) set -- --cache-from "$cache" "$@" ;; esac
+            cache="$cache,manifests_prefix=$(field manifestsPrefix),blobs_prefix=$(field blobsPrefix)"
+        fi
         set -- --cache-from "$cache" "$@"
         case $answer in *'"skipExport":true'*) ;; *) set -- --cache-to "$cache,mode=max,ignore-error=true" "$@" ;; esac
         ;;

@@ -26,7 +26,11 @@ values:
     format: name
     optional: true
     default: ""
-    description: Secret of the builds namespace with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; forks and clones never get it
+    description: Secret of the builds namespace with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, with which the server gets each project temporary credentials
+  s3.sharedKey:
+    type: bool
+    default: false
+    description: Whether every trusted daemon holds the bucket's key, so that projects can read and change each other's cold caches; for S3 servers without STS
   s3.cacheExportInterval:
     type: duration
     min: 0

@@ -8,6 +8,10 @@ values:
     type: bool
     default: true
     description: Whether network policies are installed
+  networkPolicy.requireEnforcement:
+    type: bool
+    default: true
+    description: Whether untrusted builds are refused if the cluster's network does not enforce those policies
   networkPolicy.dnsPeers:
     type: list
     items: map

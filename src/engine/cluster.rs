@@ -58,8 +58,16 @@ pub struct Cluster {
     interrupt: CancellationToken,
     report: Reporter,
     families: Arc<[Family]>,
+    preflights: Arc<[Preflight]>,
     webhooks: Arc<admission::FailedWebhooks>,
 }
+
+/// A family's check before the first write that needs more than lists of the cluster.
+pub type Preflight =
+    for<'a> fn(
+        &'a Cluster,
+        &'a bko_core::manifest::Rendered,
+    ) -> futures::future::BoxFuture<'a, Result<Vec<bko_core::preflight::Finding>, RequestError>>;
 
 /// Limits of a run.
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +92,7 @@ impl Cluster {
             interrupt,
             report,
             families: Arc::default(),
+            preflights: Arc::default(),
             webhooks: Arc::default(),
         }
     }
@@ -92,6 +101,17 @@ impl Cluster {
     #[must_use]
     pub fn with_families(self, families: Vec<Family>) -> Self {
         Self { families: families.into(), ..self }
+    }
+
+    /// The same cluster, for an installer that also makes these checks.
+    #[must_use]
+    pub(crate) fn with_preflights(self, preflights: Vec<Preflight>) -> Self {
+        Self { preflights: preflights.into(), ..self }
+    }
+
+    /// The checks of [`Self::with_preflights`].
+    pub(crate) fn preflights(&self) -> &[Preflight] {
+        &self.preflights
     }
 
     /// The same cluster, for a run whose lock lives this long without renewal: whole seconds, a minute at most.

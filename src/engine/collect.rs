@@ -186,7 +186,11 @@ impl<'a> Asker<'a> {
             observed.kubelets = self.kubelets().await?;
         }
         let on = self.cluster.families().iter().filter(|family| family.is_on(self.rendered));
-        Ok(on.flat_map(|family| (family.check)(&self.built_in, &observed)).collect())
+        let mut findings: Vec<Finding> = on.flat_map(|family| (family.check)(&self.built_in, &observed)).collect();
+        for preflight in self.cluster.preflights() {
+            findings.extend(preflight(self.cluster, &self.built_in).await?);
+        }
+        Ok(findings)
     }
 
     /// Asks each kubelet once: a node that is down must not fail the checks.

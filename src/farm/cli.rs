@@ -44,6 +44,7 @@ pub const FARM: Extension = Extension {
     verbs: Some(Verbs::of::<Command>().on_refusal(build::outcome::report_refusal)),
     #[cfg(target_os = "linux")]
     roles: Some(server::ROLES),
+    preflight: Some(|cluster, rendered| Box::pin(crate::ops::bucket_check::findings(cluster, rendered))),
     health: |cluster, rendered| Box::pin(probe::health(cluster, rendered)),
     next_steps: |cluster, rendered, values| Box::pin(probe::next_steps(cluster, rendered, values)),
     ..Extension::new(FAMILY)

@@ -21,6 +21,7 @@ mod export_grant;
 mod fanout;
 pub mod gateways;
 mod generations;
+mod isolation;
 mod lost_node;
 pub mod metrics;
 mod notify;

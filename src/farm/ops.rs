@@ -5,6 +5,7 @@
 //! signals. `build` is [`client::run`](crate::client::run), and `up` is [`host::up::run`](crate::host::up::run).
 
 pub(crate) mod acts;
+pub(crate) mod bucket_check;
 pub mod certs;
 pub mod credentials;
 pub(crate) mod daemon_log;

@@ -302,7 +302,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         if let Some(api) = api {
             let wait = api.config.route_wait;
             let farm = Farm::new(client.clone(), view.clone(), writer.clone(), figures.clone(), settings.clone(), wait);
-            api.serve(Arc::new(farm), settings.cold_cache.as_ref(), &mut registry, &tasks, &shutdown);
+            api.serve(Arc::new(farm), &settings, &mut registry, &tasks, &shutdown);
         }
         if roles.contains(&Role::Controller) {
             if settings.auto_grow.threshold_pct > 0 && settings.companion.is_none() {

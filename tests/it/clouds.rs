@@ -91,6 +91,8 @@ fn a_service_for_outside_callers_is_let_in_unless_that_would_undo_a_limit() {
 fn a_cloud_that_enforces_no_policy_at_first_is_warned_of() {
     let of = |profile: &str, set: &[&str]| warnings(&embedded(profile, set).unwrap(), "network-policies").concat();
     assert!(of("eks", &[]).contains("VPC CNI") && of("gke", &[]).contains("Dataplane V2"));
+    assert!(of("eks", &[]).contains("untrusted builds are refused"));
+    assert!(of("eks", &["networkPolicy.requireEnforcement=false"]).contains("can reach the cluster"));
     assert!(of("eks,apps", &[]).contains("VPC CNI") && of("default", &["cloud=oci"]).contains("Calico"));
     assert_eq!([of("default", &[]), of("ovh", &[]), of("eks", &["networkPolicy.enabled=false"])], ["", "", ""]);
 }

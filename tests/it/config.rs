@@ -84,6 +84,7 @@ fn the_installer_writes_every_field() {
         "daemon.limits.memory=1Gi",
         "daemon.priorityClassName=low",
         "cache.keepFreePct=18",
+        "s3.sharedKey=true",
         "expiry.unusedFor=30d",
         "projects.securityProfile=userns",
         "insight.enabled=true",

@@ -506,7 +506,7 @@ fn show_prints_every_value_with_its_source() {
     for line in [
         format!("server.replicas: 3  # {path}:5"),
         "cache.sizeGi: 7  # --set".to_owned(),
-        "gateway.replicas: 1  # profiles/dev.yaml:13".to_owned(),
+        "gateway.replicas: 1  # profiles/dev.yaml:16".to_owned(),
         "auth.open: false  # default".to_owned(),
     ] {
         assert!(shown.lines().any(|shown| shown == line), "{line} in {shown}");

@@ -15,7 +15,7 @@ use futures::future::LocalBoxFuture;
 use serde_json::Value;
 
 use super::Global;
-use crate::cluster::{Cluster, RequestError};
+use crate::cluster::{Cluster, Preflight, RequestError};
 
 /// What one executable consists of.
 #[derive(Debug)]
@@ -71,6 +71,8 @@ pub struct Extension {
     pub cluster_verbs: Option<Verbs>,
     /// Its roles of `server`.
     pub roles: Option<Roles>,
+    /// Checks what it needs outside the cluster. It is also called for an installation without the family.
+    pub preflight: Option<Preflight>,
     /// Checks it once it is installed, for `cluster check`.
     pub health: for<'a> fn(&'a Cluster, &'a Rendered) -> Health<'a>,
     /// What `cluster init` prints about it at the end.
@@ -85,6 +87,7 @@ impl Extension {
             verbs: None,
             cluster_verbs: None,
             roles: None,
+            preflight: None,
             health: |_, _| Box::pin(async { Ok(Vec::new()) }),
             next_steps: |_, _, _| Box::pin(async { NextSteps::default() }),
         }

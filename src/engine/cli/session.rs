@@ -27,7 +27,8 @@ pub async fn open(
     let interrupt = CancellationToken::new();
     tokio::spawn(watch_signals(interrupt.clone(), reporter.clone()));
     let limits = Limits { concurrency: concurrency.into(), deadline };
-    Ok(Cluster::new(client, limits, interrupt, reporter).with_families(global.platform.families()))
+    let cluster = Cluster::new(client, limits, interrupt, reporter).with_families(global.platform.families());
+    Ok(cluster.with_preflights(global.platform.extensions.iter().filter_map(|it| it.preflight).collect()))
 }
 
 async fn watch_signals(interrupt: CancellationToken, report: Reporter) {

@@ -198,6 +198,27 @@ pub struct Cache {
     pub name: String,
     /// Whether another build exports the cache this time.
     pub skip_export: bool,
+    /// Absent where daemons hold the bucket's key.
+    pub scope: Option<CacheScope>,
+}
+
+/// The project's folders in the bucket, and temporary credentials for them.
+#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct CacheScope {
+    pub(super) manifests_prefix: String,
+    pub(super) blobs_prefix: String,
+    pub(super) access_key_id: String,
+    pub(super) secret_access_key: String,
+    pub(super) session_token: String,
+    /// Whether the project also has a cache outside of these folders.
+    pub(super) import_unprefixed: bool,
+}
+
+impl fmt::Debug for CacheScope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CacheScope").field("blobs_prefix", &self.blobs_prefix).finish_non_exhaustive()
+    }
 }
 
 #[derive(Serialize)]

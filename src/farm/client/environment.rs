@@ -50,7 +50,7 @@ impl Surroundings {
     }
 
     /// For a build with the cold cache. buildx looks for AWS credentials for each S3 cache, at last
-    /// at the metadata service, and would send those of the runner to a daemon that has its own.
+    /// at the metadata service, and would send those of the runner to a daemon that needs none.
     pub(super) fn without_metadata(&self) -> Self {
         Self { no_metadata: !self.decided, ..self.clone() }
     }

@@ -78,8 +78,9 @@ pub(super) async fn attached(
     if watched.is_some() {
         process.stderr(Stdio::piped());
     }
-    let mut child =
-        process.spawn().map_err(|source| ExecuteError::Start { command: shell::command_line(command), source })?;
+    // The options of a build may hold the credentials of its cold cache.
+    let program = || shell::command_line(command.get(..1).unwrap_or_default());
+    let mut child = process.spawn().map_err(|source| ExecuteError::Start { command: program(), source })?;
     let passing = child.stderr.take().zip(watched).map(|(stderr, lookout)| tokio::spawn(pass_through(stderr, lookout)));
     let (code, stopped) = wait(&mut child, stops).await.map_err(ExecuteError::Wait)?;
     let passed = match passing {

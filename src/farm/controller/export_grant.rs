@@ -35,9 +35,12 @@ pub(super) async fn offer(
         return None;
     }
     let pod = view.pod(key);
-    // A pod that is still to come will have the credentials.
-    if !pod.as_deref().map_or(purpose == Purpose::Prewarm, |pod| cold_cache::has_credentials(pod, s3)) {
-        tracing::info!(project.key = key.as_str(), "no cold cache: the daemon was started without the bucket's key");
+    // A pod that is still to come will have the current settings.
+    if !pod.as_deref().map_or(purpose == Purpose::Prewarm, |pod| cold_cache::is_usable_by(pod, s3)) {
+        tracing::info!(
+            project.key = key.as_str(),
+            "no cold cache: the daemon was started before the bucket was set up"
+        );
         return None;
     }
     let recorded = tokio::time::timeout(BUDGET, generations.recorded(key.as_str(), project.as_deref())).await;

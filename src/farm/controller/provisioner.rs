@@ -10,7 +10,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::certificate::derived::ClientPair;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec};
+use bko_farm_core::build::pod::COMPANION_PORT;
 use bko_farm_core::clones::{self, Load};
+use bko_farm_core::cold_cache::scope::BucketKey;
 use bko_farm_core::cold_cache::{ColdCache, Purpose};
 use bko_farm_core::discard;
 use bko_farm_core::events::DaemonEvent;
@@ -28,6 +30,7 @@ use bko_farm_core::tenancy::{self, TenancyRefusal};
 use bko_farm_core::validate::servable;
 use bko_runtime::backoff::Backoff;
 use bko_runtime::lock;
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DynamicObject, ListParams, Patch};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
@@ -462,6 +465,23 @@ impl Provisioner for Farm {
 
     async fn cold_cache(&self, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {
         super::export_grant::offer(&self.view, &self.writer, &self.generations, &self.settings, key, purpose).await
+    }
+
+    async fn bucket_key(&self) -> Result<BucketKey, String> {
+        let name = self.settings.cold_cache.as_ref().map(|s3| s3.creds_secret.as_str()).filter(|name| !name.is_empty());
+        let name = name.ok_or("s3.credsSecret is not set")?;
+        let secrets = Api::<Secret>::namespaced(self.api.clone().into_client(), &self.settings.namespace);
+        let data = secrets.get(name).await.map_err(|error| describe(&error))?.data.unwrap_or_default();
+        let key = BucketKey::from_variables(|variable| String::from_utf8(data.get(variable)?.0.clone()).ok());
+        key.map_err(|why| format!("Secret \"{name}\": {why}"))
+    }
+
+    async fn verify_isolation(&self, key: &ProjectKey) -> Result<(), ProvisionError> {
+        if !key.is_fork() || !self.settings.requires_network_policies {
+            return Ok(());
+        }
+        let address = self.view.pod(key).and_then(|pod| pod.status.pod_ip.as_ref()?.parse().ok());
+        super::isolation::verify(address, COMPANION_PORT, self.settings.port).await
     }
 
     fn namespace(&self) -> &str {

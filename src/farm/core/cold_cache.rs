@@ -1,11 +1,12 @@
 //! The cold cache in an S3 bucket: who reads it, who writes it, and who holds its credentials.
 //!
 //! In: the settings, a project and the time. Out: what a client is told, and export grants. IO: none. BuildKit reads and
-//! writes the bucket; servers only probe whether it answers.
+//! writes the bucket, with temporary credentials that a server has obtained for the project.
 
 pub(crate) mod address;
 pub mod expiry;
 pub mod generation;
+pub mod scope;
 pub mod signature;
 
 use jiff::Timestamp;
@@ -20,11 +21,12 @@ use crate::config::S3;
 use crate::key::ProjectKey;
 use crate::settings::Settings;
 pub use address::{name, url};
+use scope::Scope;
 
 /// Keeps the AWS SDK from waiting for a metadata service that daemons cannot reach.
 pub const NO_METADATA: (&str, &str) = ("AWS_EC2_METADATA_DISABLED", "true");
 
-/// A project's cache in a bucket. It holds no credentials: the daemon has them.
+/// A project's cache in a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ColdCache {
@@ -43,6 +45,10 @@ pub struct ColdCache {
     /// Present if this build only imports.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_export: bool,
+    /// Absent from `/prewarm`, and where daemons share the bucket's key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required = false, nullable = false)]
+    pub scope: Option<Scope>,
 }
 
 /// Why a client asks.
@@ -65,7 +71,7 @@ pub enum Export {
     IfGranted,
 }
 
-/// Whether this daemon may hold the bucket's credentials. Forks and clones may not.
+/// Whether this daemon may use the bucket. Forks and clones may not.
 pub fn is_entitled(key: &ProjectKey) -> bool {
     !key.is_fork() && key.clone_of().is_none()
 }
@@ -97,15 +103,16 @@ pub fn decide<'a>(
     Some((s3, export))
 }
 
-/// Whether a pod was started with the bucket's credentials. A busy daemon keeps the environment that it began with.
-/// Where no Secret is named, daemons get theirs in a way that the farm cannot see.
-pub fn has_credentials(pod: &CachedPod, s3: &S3) -> bool {
+/// Whether a pod was started with what the cold cache needs. A busy daemon keeps the environment that it began with.
+/// Where a shared key names no Secret, daemons get it in a way that the farm cannot see.
+pub fn is_usable_by(pod: &CachedPod, s3: &S3) -> bool {
     // It was started before there was a bucket, and lacks the report that `ColdCache::for_pod` needs.
     if pod.metadata.annotations.prepared_by.is_some() {
         return false;
     }
     let mut secrets = pod.spec.containers.iter().flat_map(|c| &c.env_from).filter_map(|from| from.secret_ref.as_ref());
-    s3.creds_secret.is_empty()
+    !s3.shared_key
+        || s3.creds_secret.is_empty()
         || (secrets.any(|secret| secret.name == s3.creds_secret) && !cache_folder::lacks_bucket_key(pod))
 }
 
@@ -134,6 +141,7 @@ impl ColdCache {
             endpoint_url: s3.endpoint.clone(),
             name: key.to_string(),
             skip_export: !exports,
+            scope: None,
         }
     }
 
@@ -181,9 +189,9 @@ mod tests {
     #[test]
     fn a_pod_without_a_report_of_its_volume_gets_no_cold_cache() {
         let s3 = settings().cold_cache.unwrap();
-        assert!(s3.creds_secret.is_empty() && has_credentials(&CachedPod::default(), &s3));
+        assert!(s3.creds_secret.is_empty() && is_usable_by(&CachedPod::default(), &s3));
         let pod = json!({"metadata": {"annotations": {cache_folder::PREPARED_BY: "buildkitd"}}});
-        assert!(!has_credentials(&bko_base::json::from_value(&pod).unwrap(), &s3));
+        assert!(!is_usable_by(&bko_base::json::from_value(&pod).unwrap(), &s3));
     }
 
     #[test]

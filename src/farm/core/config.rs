@@ -118,6 +118,7 @@ groups! {
         region: String,
         endpoint: String,
         creds_secret: String,
+        shared_key: bool,
         #[serde(with = "duration")]
         cache_export_interval: Duration,
     }

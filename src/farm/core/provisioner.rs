@@ -15,6 +15,7 @@ use bko_core::certificate::derived::ClientPair;
 
 use crate::callers::Caller;
 use crate::clones::Load;
+use crate::cold_cache::scope::BucketKey;
 use crate::cold_cache::{ColdCache, Purpose};
 use crate::key::{Project, ProjectKey};
 use crate::queue::Position;
@@ -237,6 +238,11 @@ pub trait Provisioner: Send + Sync + 'static {
     /// Where clients reach the daemon, for example `tcp://buildkitd-p….svc:1234`.
     fn endpoint(&self, key: &ProjectKey) -> String;
 
+    /// Refuses a ready daemon that is not as isolated as its builds must be.
+    async fn verify_isolation(&self, _key: &ProjectKey) -> Result<(), ProvisionError> {
+        Ok(())
+    }
+
     /// A client certificate for exactly this ready daemon; `None` if it accepts the shared one.
     async fn client_pair(&self, _key: &ProjectKey) -> Result<Option<ClientPair>, ProvisionError> {
         Ok(None)
@@ -246,6 +252,11 @@ pub trait Provisioner: Send + Sync + 'static {
     /// only imports.
     async fn cold_cache(&self, _key: &ProjectKey, _purpose: Purpose) -> Option<ColdCache> {
         None
+    }
+
+    /// The key of the cold cache's bucket, with which credentials for single projects are requested.
+    async fn bucket_key(&self) -> Result<BucketKey, String> {
+        Err("the bucket has no key".to_owned())
     }
 
     /// The namespace that the daemon lives in, as `/route` reports it.

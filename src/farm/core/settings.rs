@@ -53,6 +53,8 @@ pub struct Settings {
     pub proxy: Vec<(String, String)>,
     /// The bucket of the cold cache, if there is one.
     pub cold_cache: Option<S3>,
+    /// Whether untrusted builds are refused unless the network enforces the policies of their daemons.
+    pub requires_network_policies: bool,
     /// The registry that the bundled mirror serves, if there is one.
     pub mirrored: Option<String>,
     /// Authorities in PEM that daemons believe of registries beside the public ones; none when empty.
@@ -150,6 +152,7 @@ impl From<&FarmConfig> for Settings {
             companion_architectures: config.images.architectures.clone(),
             proxy: variables(&config.proxy),
             cold_cache: (!config.s3.bucket.is_empty()).then(|| config.s3.clone()),
+            requires_network_policies: false,
             mirrored: some(&config.mirror.registry).filter(|_| config.mirror.enabled),
             registry_ca: String::new(),
             own_registries: config.registries.own_authority.clone(),

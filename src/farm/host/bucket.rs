@@ -1,8 +1,9 @@
-//! The cold cache of one host: its flags, and the credentials that daemons get for it. IO: reads the environment.
+//! The cold cache of one host: its flags, its key, and what daemons get of it. IO: reads the environment.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
 
+use bko_farm_core::cold_cache::scope::BucketKey;
 use bko_farm_core::cold_cache::{self, NO_METADATA};
 use bko_farm_core::config::{FarmConfig, S3, description};
 use clap::Args;
@@ -10,8 +11,34 @@ use http::Uri;
 
 use super::environment;
 
-/// The variables that lead to the bucket. The first two are required.
-const VARIABLES: [&str; 4] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_CA_BUNDLE"];
+/// The variable that names the file with the CA of the S3 server.
+const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
+/// The variables that lead to the bucket.
+const VARIABLES: [&str; 4] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", CA_BUNDLE];
+
+fn variables() -> Vec<(String, OsString)> {
+    let mut found = environment::of_this_process(&VARIABLES.map(str::to_owned));
+    found.retain(|(name, value)| VARIABLES.contains(&name.as_str()) && !value.is_empty());
+    found
+}
+
+fn variable(wanted: &str) -> Option<OsString> {
+    variables().into_iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
+}
+
+/// The bucket's key.
+///
+/// # Errors
+/// Names the variable that is missing.
+pub fn key() -> Result<BucketKey, String> {
+    BucketKey::from_variables(|name| variable(name)?.into_string().ok())
+}
+
+/// The CA of the S3 server in PEM, or nothing.
+#[expect(clippy::disallowed_methods, reason = "shell: reads the file that the user names")]
+pub fn authorities() -> Vec<u8> {
+    variable(CA_BUNDLE).and_then(|file| bko_runtime::file::read(std::path::Path::new(&file)).ok()).unwrap_or_default()
+}
 
 /// Flags of the cold cache.
 #[derive(Clone, Debug, Args)]
@@ -29,6 +56,9 @@ pub struct BucketArgs {
     #[arg(long, value_name = "DURATION", requires = "s3_bucket", help = description("s3.cacheExportInterval"),
           default_value_t = FarmConfig::defaults().s3.cache_export_interval.into())]
     s3_cache_export_interval: humantime::Duration,
+    #[arg(long, value_name = "BOOL", requires = "s3_bucket", num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", action = clap::ArgAction::Set, help = description("s3.sharedKey"))]
+    s3_shared_key: Option<bool>,
 }
 
 impl BucketArgs {
@@ -39,6 +69,7 @@ impl BucketArgs {
             region: self.s3_region.clone(),
             endpoint: self.s3_endpoint.clone().unwrap_or_default(),
             creds_secret: String::new(),
+            shared_key: self.s3_shared_key == Some(true),
             cache_export_interval: *self.s3_cache_export_interval,
         })
     }
@@ -57,11 +88,11 @@ impl BucketArgs {
             return Vec::new();
         }
         shared.retain(|(name, _)| !VARIABLES.contains(&name.as_str()));
-        let mut own = environment::of_this_process(&VARIABLES.map(str::to_owned));
-        own.retain(|(name, value)| VARIABLES.contains(&name.as_str()) && !value.is_empty());
-        if let Some(missing) = VARIABLES[..2].iter().find(|wanted| !own.iter().any(|(name, _)| name == *wanted)) {
-            tracing::warn!("--s3-bucket has no credentials: set {missing} in the environment of `up`");
+        if let Err(missing) = key() {
+            tracing::warn!("--s3-bucket has no credentials: {missing} in the environment of `up`");
         }
+        let mut own = variables();
+        own.retain(|(name, _)| name == CA_BUNDLE || self.s3_shared_key == Some(true));
         own.push((NO_METADATA.0.to_owned(), NO_METADATA.1.into()));
         own
     }

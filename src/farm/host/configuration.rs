@@ -41,7 +41,7 @@ pub struct Common {
     pub port: u16,
     /// Variables for all daemons. Each daemon's own are added after them.
     pub environment: Vec<(String, OsString)>,
-    /// Variables with the credentials of the cold cache. Forks and clones do not get them.
+    /// Variables for the cold cache, with its key if that is shared. Forks and clones do not get them.
     pub bucket: Vec<(String, OsString)>,
     /// `PATH` of daemons: theirs first, then this process's.
     pub path: OsString,

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bko_base::arch::Arch;
 use bko_farm_core::api::{BuildProjectSpec, S3CachePolicy, SecurityProfile, Tier};
 use bko_farm_core::clones::{self, Load};
+use bko_farm_core::cold_cache::scope::BucketKey;
 use bko_farm_core::cold_cache::{self, ColdCache, Export, Purpose};
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::{Project, ProjectKey, RepositoryIds};
@@ -288,6 +289,10 @@ impl Provisioner for Farm {
             && matches!(self.submit(key, Change::Apply(Operation::GrantExport)).await, Ok(Outcome::Done));
         let recorded = resets.get(key.as_str()).map(String::as_str);
         Some(ColdCache::new(s3, key, granted || export == Export::Yes).after_reset(None, recorded))
+    }
+
+    async fn bucket_key(&self) -> Result<BucketKey, String> {
+        crate::bucket::key()
     }
 
     fn namespace(&self) -> &str {

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_farm_core::cold_cache::scope::bucket_url;
 use bko_farm_core::config::S3;
 use bko_runtime::http_client::{Http, tls};
 use http::{HeaderMap, Method, Uri};
@@ -70,8 +71,7 @@ impl BucketProbe {
         if s3.endpoint.is_empty() {
             return;
         }
-        let url = format!("{}/{}", s3.endpoint.trim_end_matches('/'), s3.bucket);
-        let Ok(url) = url.parse::<Uri>() else {
+        let Ok(url) = bucket_url(s3).parse::<Uri>() else {
             tracing::warn!("the S3 server is not probed, because its endpoint and bucket do not form a URL");
             return;
         };

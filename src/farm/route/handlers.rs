@@ -72,17 +72,13 @@ impl Shared {
         };
         let outcome = self.wait_ready(call, &key).await?;
         let outcome = if project.untrusted { Outcome::Untrusted } else { outcome };
+        let isolated = self.provisioner.verify_isolation(&key).await;
+        isolated.map_err(|error| HttpRefusal::provisioning("verify isolation", error))?;
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
         let pair = self.provisioner.client_pair(&key).await;
         let pair = pair.map_err(|error| HttpRefusal::provisioning("issue client certificate", error))?;
         // This comes last, so that a route that fails does not use up the export grant.
-        let cache = if options.skip_export {
-            // A prewarm asks for no grant either.
-            let cache = self.cold_cache(call, &key, Purpose::Prewarm).await;
-            cache.map(|cache| ColdCache { skip_export: true, ..cache })
-        } else {
-            self.cold_cache(call, &key, Purpose::Build).await
-        };
+        let cache = self.cold_cache(call, &key, options.skip_export).await;
         let extras = Extras { cache, dashboard_url: self.page("builds", &id::of_route(&entry.build().digest())) };
         let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, pair, extras, outcome.as_str())?;
         timer.succeed(outcome);
@@ -168,20 +164,31 @@ impl Shared {
         };
         let key = timeout_at(deadline, prewarmed).await.map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
-        let cache = self.cold_cache(call, &key, Purpose::Prewarm).await;
+        let cache =
+            if self.bucket.is_silent() { None } else { self.provisioner.cold_cache(&key, Purpose::Prewarm).await };
         let extras = Extras { cache, dashboard_url: self.page("projects", key.as_str()) };
         HttpAnswer::prewarmed(&key, endpoint, namespace, self.provisioner.ready(&key), extras)
     }
 
-    /// The cold cache for an answer, unless its server is silent. Then the export grant is not taken either.
-    async fn cold_cache(&self, call: &Call, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {
-        // Only a build that may get the cache has a reason to wait for a probe.
-        let is_usable = if purpose == Purpose::Build && cold_cache::is_entitled(key) {
-            self.bucket.is_usable(call.since() + self.config.route_wait).await
-        } else {
-            !self.bucket.is_silent()
+    /// The cold cache for a route, unless its server is silent or issues no credentials. Then the export grant is not
+    /// taken either.
+    async fn cold_cache(&self, call: &Call, key: &ProjectKey, skip_export: bool) -> Option<ColdCache> {
+        if !cold_cache::is_entitled(key) {
+            return None;
+        }
+        let deadline = call.since() + self.config.route_wait;
+        let is_usable = if skip_export { !self.bucket.is_silent() } else { self.bucket.is_usable(deadline).await };
+        if !is_usable {
+            return None;
+        }
+        let scope = match self.issuer.get() {
+            Some(issuer) => Some(issuer.scope(key, &*self.provisioner).await?),
+            None => None,
         };
-        if is_usable { self.provisioner.cold_cache(key, purpose).await } else { None }
+        // A prewarm asks for no grant either.
+        let purpose = if skip_export { Purpose::Prewarm } else { Purpose::Build };
+        let cache = self.provisioner.cold_cache(key, purpose).await?;
+        Some(ColdCache { skip_export: skip_export || cache.skip_export, scope, ..cache })
     }
 
     fn page(&self, list: &str, id: &str) -> Option<String> {

@@ -3,12 +3,13 @@
 //! of projects: `/projects`, `/projects/{key}` and `/openapi.json`.
 //!
 //! In: HTTP requests. Out: answers, one audit line each, and metrics. IO: its listeners, the token
-//! files, the provisioner, and probes of the S3 server. It knows nothing of Kubernetes. A request passes, in this order:
+//! files, the provisioner, and the S3 server. It knows nothing of Kubernetes. A request passes, in this order:
 //! source → identify → rate → method → decode → validate → ensure → begin → ready? → wait.
 
 mod answer;
 mod args;
 mod audit;
+pub mod bucket_access;
 mod bucket_probe;
 mod client;
 mod coldstart;
@@ -30,8 +31,8 @@ mod tokens;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bko_farm_core::config::S3;
 use bko_farm_core::provisioner::Provisioner;
+use bko_farm_core::settings::Settings;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -67,6 +68,7 @@ pub struct Config {
 pub struct Router {
     app: axum::Router,
     bucket: bucket_probe::BucketProbe,
+    issuer: Arc<OnceLock<bucket_access::Issuer>>,
     releases: TaskTracker,
 }
 
@@ -80,6 +82,8 @@ struct Shared {
     strangers: Arc<strangers::Strangers>,
     pending: spread::Pending,
     bucket: bucket_probe::BucketProbe,
+    /// Set unless daemons share the bucket's key.
+    issuer: Arc<OnceLock<bucket_access::Issuer>>,
     releases: TaskTracker,
     /// The document of `/openapi.json`, made when it is first asked for.
     document: OnceLock<axum::body::Bytes>,
@@ -104,6 +108,7 @@ impl Router {
         metrics.saturated().watch(&provisioner);
         let pending = spread::Pending::default();
         let bucket = bucket_probe::BucketProbe::new(metrics.cold_cache_silent());
+        let issuer = Arc::<OnceLock<_>>::default();
         let shared = Shared {
             config,
             provisioner,
@@ -112,6 +117,7 @@ impl Router {
             strangers,
             pending,
             bucket: bucket.clone(),
+            issuer: issuer.clone(),
             releases: releases.clone(),
             document,
         };
@@ -120,13 +126,17 @@ impl Router {
             .iter()
             .fold(axum::Router::new(), |app, endpoint| app.route(endpoint.path, (endpoint.handler)()));
         let app = app.fallback(answer::not_found).with_state(shared);
-        Self { app, bucket, releases }
+        Self { app, bucket, issuer, releases }
     }
 
-    /// Probes the cold cache's server until `shutdown`, and leaves the cache out of answers while the server accepts
-    /// connections but does not answer. Call it before the API is served.
-    pub fn probe_bucket(&self, s3: &S3, tasks: &TaskTracker, shutdown: &CancellationToken) {
-        self.bucket.start(s3, tasks, shutdown);
+    /// Adds credentials for the cold cache to answers, and leaves the cache out while its server accepts connections
+    /// but does not answer. `authorities` are trusted for that server. Call it before the API is served.
+    pub fn use_bucket(&self, settings: &Settings, authorities: &[u8], tasks: &TaskTracker, stop: &CancellationToken) {
+        let Some(s3) = &settings.cold_cache else { return };
+        self.bucket.start(s3, tasks, stop);
+        if let Some(issuer) = bucket_access::Issuer::new(settings, authorities) {
+            self.issuer.get_or_init(|| issuer);
+        }
     }
 
     /// The API as a service, for a caller with its own connections.

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use bko_farm_core::config::S3;
+use bko_farm_core::settings::Settings;
 use bko_runtime::http::Bounds;
 use bko_runtime::shutdown::Shutdown;
 use bko_runtime::tls::{Certificate, Files};
@@ -55,7 +55,7 @@ impl Api {
     pub(super) fn serve(
         self,
         farm: Arc<Farm>,
-        bucket: Option<&S3>,
+        settings: &Settings,
         registry: &mut Registry,
         tasks: &TaskTracker,
         shutdown: &Shutdown,
@@ -65,9 +65,7 @@ impl Api {
         tasks.spawn(self.config.auth.clone().keep_fresh(shutdown.closing.clone()));
         let router = Router::with_dashboard(self.config, farm, route::Metrics::register(registry), self.dashboard);
         let closing = shutdown.closing.clone();
-        if let Some(s3) = bucket {
-            router.probe_bucket(s3, tasks, &closing);
-        }
+        router.use_bucket(settings, settings.registry_ca.as_bytes(), tasks, &closing);
         if let Some((listener, certificate)) = self.tls {
             match certificate.acceptor() {
                 Ok(acceptor) => {

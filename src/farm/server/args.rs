@@ -86,6 +86,12 @@ pub struct FarmArgs {
     s3_endpoint: Option<String>,
     #[arg(long, value_name = "NAME", value_parser = name_or_nothing, help = help("s3.credsSecret"))]
     s3_creds_secret: Option<String>,
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          action = clap::ArgAction::Set, help = help("s3.sharedKey"))]
+    s3_shared_key: Option<bool>,
+    /// Refuse untrusted builds if this server can connect to their daemon, which the network policies forbid
+    #[arg(long)]
+    require_network_policies: bool,
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration,
           help = help("s3.cacheExportInterval"))]
     s3_cache_export_interval: Option<Duration>,
@@ -289,6 +295,7 @@ impl FarmArgs {
                 .unwrap_or_default(),
             registry_ca: self.registry_ca_file.as_ref().map(registry_ca).transpose()?.unwrap_or_default(),
             max_inflight: self.max_inflight.into(),
+            requires_network_policies: self.require_network_policies,
             ..Settings::from(&config)
         })
     }
@@ -317,6 +324,7 @@ impl FarmArgs {
         set(&mut config.s3.region, &self.s3_region);
         set(&mut config.s3.endpoint, &self.s3_endpoint);
         set(&mut config.s3.creds_secret, &self.s3_creds_secret);
+        set(&mut config.s3.shared_key, &self.s3_shared_key);
         set(&mut config.s3.cache_export_interval, &self.s3_cache_export_interval);
         set(&mut config.insight.enabled, &self.insight);
         set(&mut config.mirror.enabled, &self.mirror);

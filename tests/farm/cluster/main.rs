@@ -271,6 +271,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(view::a_companion_that_does_not_answer_is_no_reason_to_wait),
         test!(safeguards::a_daemon_that_would_lose_its_user_namespace_stays_at_zero),
         test!(safeguards::a_pod_that_has_lost_its_user_namespace_gets_no_build),
+        test!(cold_cache::a_route_brings_the_credentials_that_no_daemon_holds).guard(),
         test!(cold_cache::a_route_names_the_cache_that_the_running_pod_can_use),
         test!(cold_cache::replicas_elect_one_exporter_and_forks_get_nothing).guard(),
         test!(installer::a_load_balancer_is_waited_for_as_long_as_it_is_set).variant(),

@@ -82,7 +82,7 @@ pub(crate) async fn every_recorded_exchange_comes_out_the_same(cluster: Arc<Clus
             .flags
             .iter()
             .map(String::as_str)
-            .chain(["--pod-namespace=default", "--leader-elect=false"])
+            .chain(["--pod-namespace=default", "--leader-elect=false", "--s3-shared-key"])
             .collect();
         let env: Vec<_> = recorded.env.iter().map(|(k, v)| (k.as_str(), v.as_str().unwrap_or_default())).collect();
         let server = Server::with(&cluster, &flags, &env).await?;

@@ -9,6 +9,8 @@ use anyhow::{Context as _, ensure};
 use bko_testkit::host::{self, Farm, PROGRAMS, Who};
 use bko_testkit::process;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
+use bko_testkit::server::KEY;
+use serde_json::{Value, json};
 
 use crate::Machine;
 
@@ -29,11 +31,15 @@ async fn up(machine: &Machine, s3: &S3, more: &[&str]) -> anyhow::Result<Farm> {
 
 /// Builds a step that writes a random word. Returns the word and what was printed.
 async fn build(farm: &Farm, name: &str, flag: &str) -> anyhow::Result<(String, String)> {
+    build_of(farm, REPO, name, &[flag]).await
+}
+
+async fn build_of(farm: &Farm, repo: &str, name: &str, flags: &[&str]) -> anyhow::Result<(String, String)> {
     let context = host::context(&format!("s3-{name}"), 0.0)?;
     let step = format!(r#"RUN ["/busybox", "sh", "-c", "/busybox cat /proc/sys/kernel/random/uuid >/word # {name}"]"#);
     std::fs::write(context.join("Dockerfile"), format!("FROM scratch\nCOPY busybox /busybox\n{step}\n"))?;
     let out = tempfile::tempdir()?;
-    let mut command = farm.prepared("build", &["--repo", REPO, "--progress=plain", flag]);
+    let mut command = farm.prepared("build", &[&["--repo", repo, "--progress=plain"], flags].concat());
     command.env("BUILDX_CONFIG", farm.state.with_extension("buildx"));
     command.arg(format!("--output=type=local,dest={}", out.path().display())).arg(context);
     let printed = process::combined_output(command).await?;
@@ -69,14 +75,66 @@ pub(crate) async fn a_cold_daemon_builds_from_what_another_exported(machine: Arc
     ensure!(own != word && !printed.contains("importing cache manifest"), "a fork read the bucket:\n{printed}");
     let (again, printed) = build(&second, "shared", "--builder=buildx").await?;
     ensure!(again == word, "the step ran again:\n{printed}");
+    another_repository_is_refused(&second, &s3, &word).await?;
     let daemons = second.daemons();
-    ensure!(daemons.len() == 2, "{daemons:?}");
+    ensure!(daemons.len() == 3, "{daemons:?}");
     for (pid, key) in daemons {
         let holds = std::fs::read_to_string(format!("/proc/{pid}/environ"))?.contains(CREDENTIALS[1].1);
-        ensure!(holds != key.starts_with("fork"), "{key} holds the credentials: {holds}");
+        ensure!(!holds, "{key} holds the bucket's key");
     }
     ensure!(!(second.said() + &printed).contains(CREDENTIALS[1].1));
     second.stop().await
+}
+
+/// Names the cold cache of [`REPO`] in a build of another repository, with all the credentials that this one is given.
+async fn another_repository_is_refused(farm: &Farm, s3: &S3, word: &str) -> anyhow::Result<()> {
+    const OTHER: &str = "github.com/acme/blog";
+    let token = std::fs::read_to_string(farm.state.join("token"))?;
+    let mut route = Command::new("curl");
+    route.args(["--silent", "--fail", "--noproxy", "*", "--oauth2-bearer", token.trim(), "--json"]);
+    route.arg(json!({"repo": OTHER, "arch": "amd64", "skipExport": true}).to_string());
+    route.arg(format!("http://127.0.0.1:{}/route", farm.ports.api));
+    let answer: Value = serde_json::from_str(&process::output(route).await?)?;
+    let given = |field: &str| answer["cache"]["scope"][field].as_str().context("the route has no credentials");
+    let key = format!(
+        "access_key_id={},secret_access_key={},session_token={}",
+        given("accessKeyId")?,
+        given("secretAccessKey")?,
+        given("sessionToken")?
+    );
+    let foreign = format!(
+        "type=s3,region=us-east-1,bucket={BUCKET},endpoint_url=http://{},use_path_style=true,name={KEY},\
+         manifests_prefix=manifests/projects/{KEY}/,blobs_prefix=blobs/projects/{KEY}/,{key}",
+        s3.address
+    );
+    let objects = async || {
+        let (manifests, blobs) = (format!("manifests/projects/{KEY}/"), format!("blobs/projects/{KEY}/"));
+        anyhow::Ok((s3.list(&manifests).await?, s3.list(&blobs).await?))
+    };
+    let before = objects().await?;
+    ensure!(before.0.len() == 1 && !before.1.is_empty(), "{before:?}");
+    let (from, to) = (format!("--cache-from={foreign}"), format!("--cache-to={foreign},mode=max"));
+    let (own, printed) = build_of(farm, OTHER, "shared", &["--builder=buildx", &from, &to]).await?;
+    ensure!(own != word && printed.contains("StatusCode: 403"), "it read another's cold cache:\n{printed}");
+    ensure!(objects().await? == before, "it wrote to another's cold cache:\n{printed}");
+    ensure!(!(farm.said() + &printed).contains(given("secretAccessKey")?), "the credentials were printed");
+    Ok(())
+}
+
+pub(crate) async fn a_cache_that_was_exported_with_a_shared_key_stays_usable(
+    machine: Arc<Machine>,
+) -> anyhow::Result<()> {
+    let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
+    let mut sharing = up(&machine, &s3, &["--s3-shared-key"]).await?;
+    let (word, printed) = build(&sharing, "earlier", "--builder=buildctl").await?;
+    ensure!(s3.objects.join("manifests").join(KEY).exists(), "{printed}");
+    sharing.stop().await?;
+
+    let mut scoped = up(&machine, &s3, &[]).await?;
+    let (again, printed) = build(&scoped, "earlier", "--builder=buildctl").await?;
+    ensure!(again == word, "the step ran again:\n{printed}");
+    ensure!(s3.objects.join("manifests/projects").join(KEY).exists(), "it was not moved:\n{printed}");
+    scoped.stop().await
 }
 
 pub(crate) async fn prune_and_rm_discard_the_cold_cache(machine: Arc<Machine>) -> anyhow::Result<()> {
@@ -84,7 +142,7 @@ pub(crate) async fn prune_and_rm_discard_the_cold_cache(machine: Arc<Machine>) -
     let mut farm = up(&machine, &s3, &[]).await?;
     let mut words = vec![build(&farm, "reset", "--builder=buildctl").await?.0];
     for verb in ["prune", "rm"] {
-        let output = farm.run(verb, &[bko_testkit::server::KEY])?;
+        let output = farm.run(verb, &[KEY])?;
         ensure!(output.status.success(), "{output:?}");
         let (word, printed) = build(&farm, "reset", "--builder=buildctl").await?;
         ensure!(!words.contains(&word) && printed.contains(EXPORT), "a layer came back after {verb}:\n{printed}");
@@ -94,7 +152,7 @@ pub(crate) async fn prune_and_rm_discard_the_cold_cache(machine: Arc<Machine>) -
 
     farm.set_flags(&[]);
     farm.start().await?;
-    host::printed(farm.run("rm", &[bko_testkit::server::KEY])?)?;
+    host::printed(farm.run("rm", &[KEY])?)?;
     farm.stop().await?;
     let ([bucket, endpoint], port) = (bucket_flags(&s3), format!("--host-port={}", s3.address.port()));
     farm.set_flags(&[bucket.as_str(), endpoint.as_str(), port.as_str()]);
@@ -135,6 +193,9 @@ pub(crate) async fn builds_succeed_when_the_bucket_is_slow_forbidden_or_away(
     s3.set(Mode::Slow);
     let (_, printed) = build(&farm, "slow", "--builder=buildctl").await?;
     ensure!(s3.objects.join("manifests").exists(), "{printed}");
+    s3.set(Mode::Plain);
+    let printed = build_by_script(&farm).await?;
+    ensure!(printed.contains(EXPORT) && !printed.contains("ERROR"), "{printed}");
     s3.set(Mode::Forbidden);
     let printed = build_by_script(&farm).await?;
     ensure!(printed.contains("importing cache manifest"), "{printed}");
@@ -152,7 +213,9 @@ pub(crate) async fn a_silent_server_is_left_out_until_it_answers(machine: Arc<Ma
     let address = listener.local_addr()?;
     let (bucket, endpoint) = (format!("--s3-bucket={BUCKET}"), format!("--s3-endpoint=http://{address}"));
     let port = format!("--host-port={}", address.port());
-    let mut farm = Farm::new(&machine.tools, Who::Root, &[bucket.as_str(), endpoint.as_str(), port.as_str()])?;
+    // The server that answers later issues no credentials.
+    let flags = [bucket.as_str(), endpoint.as_str(), port.as_str(), "--s3-shared-key"];
+    let mut farm = Farm::new(&machine.tools, Who::Root, &flags)?;
     farm.set_env(&CREDENTIALS.map(|(name, value)| (name, Path::new(value))));
     farm.start().await?;
 

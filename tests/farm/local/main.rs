@@ -147,6 +147,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(clients::a_password_in_a_malformed_url_is_kept_nowhere).guard(),
         test!(clones::a_saturated_project_builds_on_copies_of_its_cache),
         test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
+        test!(cold_cache::a_cache_that_was_exported_with_a_shared_key_stays_usable).variant(),
         test!(cold_cache::a_silent_server_is_left_out_until_it_answers),
         test!(cold_cache::every_target_of_a_bake_comes_back_from_the_bucket).variant(),
         test!(cold_cache::prune_and_rm_discard_the_cold_cache).variant(),

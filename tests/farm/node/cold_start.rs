@@ -83,7 +83,7 @@ async fn install<'a>(node: &'a Node, s3: &S3) -> anyhow::Result<Installation<'a>
         "mirror": {"enabled": true, "image": registry.reference(), "upstream": format!("http://{}:5001", node.address())},
         "warmPool": {"replicas": 1, "requests": {"cpu": "100m", "memory": half}},
         "projects": {"defaults": rules},
-        "s3": {"bucket": BUCKET, "endpoint": format!("http://{}", s3.address)},
+        "s3": {"bucket": BUCKET, "endpoint": format!("http://{}", s3.address), "sharedKey": true},
     });
     let file = "/run/bko/cold-start.json";
     std::fs::write(file, values.to_string())?;

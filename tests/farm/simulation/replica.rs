@@ -138,6 +138,7 @@ fn settings(World { temper, theme, .. }: &World, clock: Clock) -> Settings {
             region: "us-east-1".to_owned(),
             endpoint: String::new(),
             creds_secret: String::new(),
+            shared_key: true,
             cache_export_interval: Duration::from_secs(30),
         });
     }

@@ -461,6 +461,7 @@ others: >-
   OutputStatisticsOutputDatasetFacet PackageDeployment PartialEq PersistentVolumeClaim PodDisruptionBudget
   PodReadyToStartContainers PodScheduled PostStartHookError PreferDualStack PreferNoSchedule PriorityClass ProbeWarning
   FailJob PodFailurePolicy PreemptionByScheduler
+  AccessKeyId AssumeRole DurationSeconds GetFederationToken RoleSessionName SecretAccessKey SessionToken StringLike
   ProvisioningFailed PutBucketCors PutBucketLifecycle ReadWriteOnce RefusedKind ReplicaFailure ReplicatedMergeTree
   ResourceQuota RoleBinding RollingUpdate RunContainerError RuntimeClass RuntimeDefault ScalingActive SchemaDatasetFacet
   ServiceAccount StartError StartPeriod StatefulSet StorageClass StoreSecret SuccessfulAttachVolume TriggeredScaleUp

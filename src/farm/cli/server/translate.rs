@@ -19,7 +19,7 @@ use crate::cli::up::UpCommand;
 const OF_A_CLUSTER: &str = "auto-grow-factor auto-grow-max-gi auto-grow-threshold-pct buildkit-image \
     buildkitd-configmap cert-manager-certs companion companion-image context daemon-certs-secret daemon-scheduling \
     default-storage-class gateway-host gateway-port keep-snapshots kubeconfig leader-elect namespace s3-creds-secret \
-    sandbox-buildkit-image sandbox-runtime-class snapshot-class";
+    require-network-policies sandbox-buildkit-image sandbox-runtime-class snapshot-class";
 
 /// Flags that `up` has too, and those that set the same here.
 const INSTEAD: [(&str, &str); 4] = [

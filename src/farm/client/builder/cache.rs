@@ -27,19 +27,19 @@ impl Job {
             Self::Bake(bake) => (&mut bake.cache_from, &mut bake.cache_to),
         };
         let caches = || nodes.iter().filter_map(|node| node.cache.as_ref());
-        from.extend(caches().filter_map(import));
+        from.extend(caches().flat_map(imports));
         // With several daemons, each would write the caches of all.
         let written = caches().next().filter(|_| nodes.len() == 1);
         let mut overrides = Vec::new();
         match self {
             Self::Build(Spec { cache_part: Some(stage), .. }) => {
-                from.extend(caches().filter_map(|cache| import(&part(cache, stage))));
+                from.extend(caches().flat_map(|cache| imports(&part(cache, stage))));
                 to.extend(written.and_then(|cache| export(&part(cache, stage))));
             }
             Self::Bake(Bake { resolved, .. }) if !resolved.is_empty() => {
                 for target in resolved {
                     let readers = if resolved.len() <= MOST_SHARED { "*" } else { target };
-                    let read = caches().filter_map(|cache| import(&part(cache, target)));
+                    let read = caches().flat_map(|cache| imports(&part(cache, target)));
                     overrides.extend(read.map(|cache| format!("{readers}.cache-from+={cache}")));
                     let export = written.and_then(|cache| export(&part(cache, target)));
                     overrides.extend(export.map(|cache| format!("{target}.cache-to+={cache},ignore-error=true")));
@@ -61,7 +61,13 @@ fn part(cache: &Cache, name: &str) -> Cache {
     Cache { name: format!("{}-{}", cache.name, name.chars().map(plain).collect::<String>()), ..cache.clone() }
 }
 
-fn import(cache: &Cache) -> Option<String> {
+/// A cache that was exported with a shared key stays readable until it expires.
+fn imports(cache: &Cache) -> Vec<String> {
+    let has_unprefixed = cache.scope.as_ref().is_some_and(|scope| scope.import_unprefixed);
+    options(cache, true).into_iter().chain(options(cache, false).filter(|_| has_unprefixed)).collect()
+}
+
+fn options(cache: &Cache, is_prefixed: bool) -> Option<String> {
     if cache.kind != "s3" || cache.bucket.is_empty() {
         return None;
     }
@@ -74,11 +80,20 @@ fn import(cache: &Cache) -> Option<String> {
     if !cache.endpoint_url.is_empty() {
         fields.extend([format!("endpoint_url={}", cache.endpoint_url), "use_path_style=true".into()]);
     }
+    if let Some(scope) = &cache.scope {
+        if is_prefixed {
+            fields.push(format!("manifests_prefix={}", scope.manifests_prefix));
+            fields.push(format!("blobs_prefix={}", scope.blobs_prefix));
+        }
+        fields.push(format!("access_key_id={}", scope.access_key_id));
+        fields.push(format!("secret_access_key={}", scope.secret_access_key));
+        fields.push(format!("session_token={}", scope.session_token));
+    }
     Some(fields.iter().map(|field| csv(field)).collect::<Vec<_>>().join(","))
 }
 
 fn export(cache: &Cache) -> Option<String> {
-    if cache.skip_export { None } else { import(cache).map(|fields| format!("{fields},mode=max")) }
+    if cache.skip_export { None } else { options(cache, true).map(|fields| format!("{fields},mode=max")) }
 }
 
 /// A cache that cannot be written is no reason for a build to fail.
@@ -103,6 +118,7 @@ mod tests {
             endpoint_url: "http://minio:9000".into(),
             name: "p1".into(),
             skip_export: false,
+            scope: None,
         };
         let with = |cache: Cache| Node { cache: Some(cache), ..node("amd64") };
         let spec = Spec { context: ".".into(), ..Spec::default() };
@@ -116,6 +132,19 @@ mod tests {
             let text = printed(&builder, &spec, &[with(Cache { kind: "later".into(), ..cache.clone() })]);
             assert!(!text.contains("cache"), "{text}");
         }
+    }
+
+    #[test]
+    fn a_scoped_cache_is_written_only_to_its_folders_and_also_read_from_where_a_shared_key_wrote_it() {
+        let scope = r#"{"manifestsPrefix": "m/", "blobsPrefix": "b/", "accessKeyId": "i", "secretAccessKey": "s",
+            "sessionToken": "t", "importUnprefixed": true}"#;
+        let cache = format!(r#"{{"type": "s3", "bucket": "b", "region": "r", "name": "p1", "scope": {scope}}}"#);
+        let cache: Cache = bko_base::json::from_slice(cache.as_bytes()).unwrap();
+        let place = "type=s3,region=r,bucket=b,name=p1";
+        let key = "access_key_id=i,secret_access_key=s,session_token=t";
+        let own = format!("{place},manifests_prefix=m/,blobs_prefix=b/,{key}");
+        assert_eq!(imports(&cache), [own.clone(), format!("{place},{key}")]);
+        assert_eq!(export(&cache), Some(format!("{own},mode=max")));
     }
 
     #[test]

@@ -196,14 +196,15 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
     } else {
         (Some(probe(1, 5, 120)), [probe(5, 5, 3), probe(30, 10, 6)], None)
     };
-    let bucket = bucket_credentials(project, settings);
-    let no_metadata = bucket.as_ref().map(|_| variable(NO_METADATA.0, NO_METADATA.1));
+    let bucket = cold_cache::bucket(&project.key, project.spec.s3_cache_policy, settings);
+    let bucket = bucket.filter(|s3| !s3.creds_secret.is_empty());
+    let no_metadata = bucket.map(|_| variable(NO_METADATA.0, NO_METADATA.1));
     Container {
         name: DAEMON.to_owned(),
         image: Some(confinement.image(settings)),
         args: Some(arguments(settings.port).into_iter().chain(confinement.arguments()).collect()),
         env: Some(variables(settings).into_iter().chain(no_metadata).collect()),
-        env_from: bucket.map(|source| vec![source]),
+        env_from: bucket.filter(|s3| s3.shared_key).map(|s3| vec![shared_key(&s3.creds_secret)]),
         ports: Some(vec![ContainerPort {
             name: Some("buildkit".to_owned()),
             container_port: i32::from(settings.port),
@@ -249,10 +250,9 @@ fn prepare_cache(
 }
 
 /// The Secret is optional: without it a daemon loses its cold cache, and still builds.
-fn bucket_credentials(project: &Valid<'_>, settings: &Settings) -> Option<EnvFromSource> {
-    let name = &cold_cache::bucket(&project.key, project.spec.s3_cache_policy, settings)?.creds_secret;
-    let secret = SecretEnvSource { name: name.clone(), optional: Some(true) };
-    (!name.is_empty()).then(|| EnvFromSource { secret_ref: Some(secret), ..EnvFromSource::default() })
+fn shared_key(secret: &str) -> EnvFromSource {
+    let secret = SecretEnvSource { name: secret.to_owned(), optional: Some(true) };
+    EnvFromSource { secret_ref: Some(secret), ..EnvFromSource::default() }
 }
 
 fn variables(settings: &Settings) -> Vec<EnvVar> {

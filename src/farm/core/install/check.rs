@@ -22,6 +22,8 @@ pub const ACCESS: Check = Check::new(150, "access");
 pub const IDENTITY: Check = Check::new(152, "identity");
 /// Whether the network policies may do less, or more, than is wanted.
 pub const NETWORK_POLICIES: Check = Check::new(154, "network-policies");
+/// Whether the cold cache's bucket can keep projects apart.
+pub const COLD_CACHE: Check = Check::new(156, "cold-cache");
 /// Whether a step that wants too much memory ends its daemon.
 pub const MEMORY_LIMITS: Check = Check::new(160, "memory-limits");
 /// Whether the routing API answers.

@@ -139,6 +139,7 @@ pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> MappedValues {
     {
         carried.mapped.insert("daemon.image".to_owned(), image);
     }
+    shared_bucket_key(&mut carried);
     leaves(&config, "", &mut carried.unmapped);
     carried.unmapped.sort();
     carried
@@ -166,6 +167,13 @@ fn authentication(carried: &mut MappedValues, config: &mut Map<String, Value>) {
             }
             remove(config, &["oidc", name]);
         }
+    }
+}
+
+/// The chart's clients expect the daemons to hold the bucket's key.
+fn shared_bucket_key(carried: &mut MappedValues) {
+    if carried.mapped.contains_key("s3.bucket") {
+        carried.mapped.insert("s3.sharedKey".to_owned(), true.into());
     }
 }
 
@@ -352,6 +360,7 @@ mod tests {
                     "registries.http": ["mirror:5000"],
                     "registries.mirrors": {"docker.io": ["mirror:5000"]},
                     "s3.bucket": "b",
+                    "s3.sharedKey": true,
                     "server.replicas": 3,
                 },
                 "left": ["gateway.image.tag", "oidc.providers", "s3.accessKey"],

@@ -23,15 +23,19 @@ pub(super) fn findings(rendered: &Rendered) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let unseen =
-        "network policies are part of the installation, but this check cannot verify that the network enforces them";
+    let is_required = of_kind("Deployment").any(|server| {
+        let arguments = server.body["spec"]["template"]["spec"]["containers"][0]["args"].as_array();
+        arguments.is_some_and(|arguments| arguments.iter().any(|word| word == "--require-network-policies"))
+    });
+    let otherwise = if is_required { "untrusted builds are refused" } else { "builds of forks can reach the cluster" };
+    let effect = format!("unless the network enforces the installation's policies, {otherwise}");
     let chosen = &policy.body["metadata"]["annotations"][CLOUD];
     let mut findings = vec![match OFF_AT_FIRST.iter().find(|(cloud, _)| chosen == cloud) {
         Some((cloud, how)) => check::NETWORK_POLICIES.warn(
-            format!("{unseen}, and on this cloud it may not: builds of forks could then reach the cluster"),
+            format!("{effect}, and this cloud does not by default"),
             format!("unless you have done so, {how}: docs/operate/profiles.md#{cloud}"),
         ),
-        None => check::NETWORK_POLICIES.ok(unseen),
+        None => check::NETWORK_POLICIES.ok(effect),
     }];
     let exposed = of_kind("Service").find(|service| {
         let spec = &service.body["spec"];

@@ -84,9 +84,7 @@ pub(super) async fn serve(
     let info = Info { dashboard: dashboard.as_ref().map(Dashboard::url), ..info };
     let router =
         Router::with_dashboard(route, farm.clone(), route::Metrics::register(&mut registry), info.dashboard.clone());
-    if let Some(s3) = &core.settings.cold_cache {
-        router.probe_bucket(s3, &tasks, &closing);
-    }
+    router.use_bucket(&core.settings, &crate::bucket::authorities(), &tasks, &closing);
     api_over_tls(&core, &router, bounds.clone(), &tasks, &closing).await?;
     if let Some(api) = api {
         tasks.spawn(route::run(api, router.clone(), bounds.clone(), None, closing.clone()));

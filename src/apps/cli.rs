@@ -34,7 +34,7 @@ mod rehearsals;
 mod rehearse;
 mod releases;
 mod remote;
-mod restore_point;
+mod rollback;
 mod safety;
 mod schedules;
 mod session;

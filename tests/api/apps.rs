@@ -182,9 +182,15 @@ async fn the_views_follow_a_change_and_name_what_a_rollback_undoes(cluster: Arc<
     let (made, undone) = (get("releases/2/changes").await?, get("rollback?release=1").await?);
     ensure!(made["variables"]["config"]["added"] == json!(["KEY"]), "{made}");
     ensure!(undone["variables"]["config"]["removed"] == json!(["KEY"]) && undone["from"]["number"] == 2, "{undone}");
+    ensure!(undone["undone"] == json!(["KEY"]), "{undone}");
     ensure!(!format!("{made}{undone}").contains("canary"), "{made} {undone}");
     let after = get("overview").await?;
     ensure!(after["version"] != before["version"] && after["live"]["number"] == 2, "{after}");
+
+    let refusal = console.admin.send("POST /api/projects/views/rollback", json!({"release": 1})).await.err();
+    mentions(&format!("{refusal:?}"), &["these config vars: KEY"])?;
+    console.admin.change(&project, "POST rollback", json!({"release": 1, "config": "keep"})).await?;
+    ensure!(project.get("Secret", "views-v3-env").await?["data"]["KEY"].is_string(), "the config var is lost");
     Ok(())
 }
 

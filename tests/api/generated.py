@@ -76,7 +76,8 @@ def main(url: str, project: str, image: str) -> None:
     change = models.ConfigChange(set_=models.ConfigChangeSet.from_dict({"GREETING": "canary-config-var"}))
     assert released(client, project, change_config_vars.sync(project, client=client, body=change)) == 2
     assert config_vars(client, project) == ["GREETING"]
-    assert released(client, project, rollback.sync(project, client=client, body=models.Rollback(release=1))) == 3
+    back = models.Rollback.from_dict({"release": 1, "config": "restore"})
+    assert released(client, project, rollback.sync(project, client=client, body=back)) == 3
     releases = want(list, list_releases.sync(project, client=client))
     reasons = {release.spec.number: release.spec.reason for release in releases}
     assert reasons[2] is models.ReleaseReason.CONFIG and reasons[3] is models.ReleaseReason.ROLLBACK, reasons

@@ -5,7 +5,6 @@ mod changes;
 mod connection;
 mod credentials;
 pub(super) mod no_cache;
-pub(super) mod rollback;
 mod sockets;
 mod streams;
 

@@ -7,8 +7,8 @@ use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::{
     access, addons, config, connect, credentials, deploy, domains, drains, entrances, exposure, follow, init, inspect,
-    kept, lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases,
-    restore_point, safety, schedules, shell, store, templates, tunnel, update, volumes,
+    kept, lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases, rollback,
+    safety, schedules, shell, store, templates, tunnel, update, volumes,
 };
 use crate::ops::{Order, Outcome};
 
@@ -118,21 +118,10 @@ pub(super) enum Verb {
     #[command(examples = [
         "app rollback -a shop  # Roll back to the release that was live before",
         "app rollback v3 -a shop  # Roll back to a specific release",
+        "app rollback v3 --keep-config -a shop  # The same, with the config vars as they are now",
         "app rollback --data-before v4 -a shop  # Roll back code and data to before the release command of v4",
     ])]
-    Rollback {
-        /// The release, such as 3 or v3 [default: the one that was live before]
-        #[arg(value_name = "N", value_parser = release_number)]
-        number: Option<u32>,
-        /// Roll back code and data to just before this release's release command, or before its `app update`
-        #[arg(long, value_name = "N", value_parser = release_number, conflicts_with = "number")]
-        data_before: Option<u32>,
-        /// Also roll back the images of processes that have their own image and write to a volume
-        #[arg(long, conflicts_with = "data_before")]
-        images: bool,
-        #[command(flatten)]
-        change: ChangeArgs,
-    },
+    Rollback(rollback::RollbackArgs),
     /// Release the image that another app runs, without a build
     #[command(examples = [
         "app promote --from staging -a shop  # Release the live image of staging to shop",
@@ -277,7 +266,7 @@ pub(super) enum Verb {
     People(bko_api_client::Verb),
 }
 
-fn release_number(text: &str) -> Result<u32, &'static str> {
+pub(super) fn release_number(text: &str) -> Result<u32, &'static str> {
     text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "expected a release, such as 3 or v3")
 }
 
@@ -317,11 +306,7 @@ impl Verb {
             Self::Releases { number } => releases::run(cli, number).await,
             Self::Cancel { no_wait } => follow::cancel(cli, no_wait).await,
             Self::Rehearsals(args) => rehearsals::run(cli, args).await,
-            Self::Rollback { data_before: Some(number), change, .. } => restore_point::run(cli, number, &change).await,
-            Self::Rollback { images: true, number, change, .. } => {
-                restore_point::with_images(cli, number, &change).await
-            }
-            Self::Rollback { number, change, .. } => change.run(cli, Order::Rollback(number)).await,
+            Self::Rollback(args) => rollback::run(cli, args).await,
             Self::Promote(args) => promote::run(cli, args).await,
             Self::Update(args) => update::run(cli, args).await,
             Self::Redeploy { no_cache: true, change, .. } => deploy::rebuild_without_cache(cli, &change).await,

@@ -12,7 +12,8 @@
 //! | [`fork`] | where a preview builds |
 //! | [`promotion`] | an image that comes from the live release of another app |
 //! | [`rehearsal_request`] | a deploy that is rehearsed, and never released |
-//! | [`restore_point`] | the state of a database before a release command, and the rollback to it |
+//! | [`restore_point`] | the state of data before a release command or a new image, and the rollback to it |
+//! | [`rollback`] | the options of a rollback, and the config vars that it would undo |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | `data_kind` | the table of the kinds of data: volumes and add-ons |
 //! | `priority` | the PriorityClass of each pod |
@@ -102,6 +103,7 @@ pub mod reconcile;
 pub mod rehearsal_request;
 pub mod render;
 pub mod restore_point;
+pub mod rollback;
 pub mod root;
 pub mod schedule;
 #[doc(hidden)]

@@ -83,7 +83,7 @@ impl Moves {
     }
 
     /// What the annotation `shpyrd.io/rollback-to` has before the text that makes a request a new one.
-    pub fn request(&self, release: u32) -> String {
+    pub fn request(&self, release: &str) -> String {
         format!("{release}{}@", String::from_iter(self.0.iter().map(|(old, new)| format!(",{old}={new}"))))
     }
 
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn a_request_gives_its_moves_back_and_none_that_would_never_end() {
         let moves = Moves([("a".into(), "b".into()), ("c".into(), "d".into())].into());
-        assert_eq!(moves.request(3), "3,a=b,c=d@");
+        assert_eq!(moves.request("3"), "3,a=b,c=d@");
         assert_eq!(Moves::read("3,a=b,c=d@x,y=z"), Ok(("3", moves)));
         assert_eq!(Moves::read("previous@x"), Ok(("previous", Moves::default())));
         for odd in ["3,", "3,a", "3,a=a", "3,a=b,b=a", "3,a=b,a=c"] {
@@ -162,7 +162,7 @@ mod tests {
         let bound = |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None };
         let mut moves = Moves::default();
         moves.add(AddonKind::MariaDb, "db", "copy");
-        let request = moves.request(3);
+        let request = moves.request("3");
         let moved = Moves::read(&request).unwrap().1.apply(&[bound("Postgres", "db"), bound("MariaDB", "db")]);
         assert_eq!(moved, [bound("Postgres", "db"), bound("MariaDB", "copy")]);
     }

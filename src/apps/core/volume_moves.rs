@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn a_copy_gets_the_mounts_and_the_settings_of_its_original() {
         let request =
-            Moves([(key("data"), "data-before-v2".into()), ("logs".into(), "other".into())].into()).request(1);
+            Moves([(key("data"), "data-before-v2".into()), ("logs".into(), "other".into())].into()).request("1");
         let (_, moves) = Moves::read(&request).unwrap();
         assert_eq!(for_app(&moves, &mounting("data")), mounting("data-before-v2"));
         assert_eq!(for_app(&moves, &mounting("data-before-v2")), mounting("data-before-v2"));

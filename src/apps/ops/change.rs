@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use bko_apps_core::api::{App, WITH_IMAGES, annotation};
+use bko_apps_core::api::{App, annotation};
 use bko_apps_core::config::{Config, DEFAULT_SIZE, named_size};
 use bko_apps_core::settings_file::opening::Guards;
 use bko_apps_core::settings_file::source::Following;
@@ -29,22 +29,6 @@ pub struct Change {
 impl Change {
     pub(super) fn new(goal: Goal, edit: impl Fn(&mut App) -> Outcome + Send + Sync + 'static) -> Self {
         Self { goal, edit: Box::new(edit) }
-    }
-
-    /// Releases again what this release ran, or else the one that was live before. A process that has its own image and
-    /// writes to a volume keeps its present image.
-    pub fn rollback(number: Option<u32>) -> Self {
-        Self::rollback_with(number, "")
-    }
-
-    /// A rollback in which every process returns to its older image.
-    pub(crate) fn rollback_with_images(number: Option<u32>) -> Self {
-        Self::rollback_with(number, WITH_IMAGES)
-    }
-
-    fn rollback_with(number: Option<u32>, option: &str) -> Self {
-        let to = number.map_or("previous".into(), |number| number.to_string());
-        Self::new(Goal::stamped(annotation::ROLLBACK_TO, format!("{to}{option}@")), deployed)
     }
 
     /// A new release of the same content. With `rebuild`, the source is built or the image resolved again.
@@ -181,7 +165,7 @@ impl Change {
     }
 }
 
-fn deployed(app: &mut App) -> Outcome {
+pub(super) fn deployed(app: &mut App) -> Outcome {
     if app.spec.source.is_none() && app.spec.image.is_none() && !app.spec.is_imageless() {
         return Err(because(Reason::Refused, "nothing is deployed yet").hint("run `bko-install app deploy`"));
     }

@@ -8,6 +8,7 @@ use super::change::Change;
 use super::config::{self, Changes};
 use super::context::{Context, Outcome};
 use super::deploy::Deploy;
+use super::rollback::Rollback;
 use super::switches;
 
 /// What somebody asks for. It has no `Debug`, since it may hold the values of config vars.
@@ -15,7 +16,7 @@ pub enum Order {
     /// See [`Change::deploy`].
     Deploy(Box<Deploy>),
     /// See [`Change::rollback`].
-    Rollback(Option<u32>),
+    Rollback(Rollback),
     /// See [`Change::promote`].
     Promote {
         /// The app that runs the image.
@@ -67,12 +68,6 @@ pub struct Submitted {
     pub version: Option<String>,
 }
 
-/// Writes a rollback in which every process returns to its older image.
-pub(crate) async fn roll_back_images(ctx: &Context, number: Option<u32>, note: Option<String>) -> Outcome<Submitted> {
-    let request = Change::rollback_with_images(number).submit(&ctx.acting_as_caller().await, note).await?;
-    Ok(Submitted { handle: request.handle(), request: request.token, version: None })
-}
-
 impl Order {
     /// Writes it, with a note for its release.
     pub async fn submit(self, ctx: &Context, note: Option<String>) -> Outcome<Submitted> {
@@ -95,7 +90,7 @@ impl Order {
             Self::Attach(kind, name, prefix) => Change::attach(ctx, kind, &name, prefix).await?,
             Self::Replace { kind, name, old } => Change::replace(ctx, kind, &name, old).await?,
             Self::Detach(kind, name) => Change::detach(ctx, kind, name).await?,
-            Self::Rollback(number) => Change::rollback(number),
+            Self::Rollback(to) => Change::rollback(ctx, to).await?,
             Self::Promote { from, release } => Change::promote(ctx, &from, release).await?,
             Self::Redeploy { rebuild } => Change::redeploy(rebuild),
             Self::Restart => Change::restart(ctx).await?,

@@ -3,8 +3,9 @@
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
 use bko_apps_addons_core::names;
-use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint, WITH_IMAGES, annotation};
+use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint};
 use bko_apps_core::restore_point::Moves;
+use bko_apps_core::rollback::{ConfigChoice, Options, previous};
 use bko_apps_core::update_point::UpdatePoint;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -14,25 +15,32 @@ use super::change::Change;
 use super::context::{Context, Outcome, refused};
 use super::data::update_copies;
 use super::event::Event;
-use super::follow::Goal;
 use super::inspect::no_release;
 use super::order::Submitted;
-use super::version;
+use super::{rollback, version};
 
 /// How many names are tried for a copy.
 const NAMES: u32 = 20;
 
 /// Rolls back to the release that was live before this one, on copies of its databases from before its command.
-pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) -> Outcome<Submitted> {
+pub(crate) async fn roll_back(
+    ctx: &Context,
+    number: u32,
+    config: Option<ConfigChoice>,
+    note: Option<String>,
+) -> Outcome<Submitted> {
     let ctx = &ctx.acting_as_caller().await;
     super::rehearse::require(ctx, "roll back to a restore point").await?;
     let app = ctx.app().await?;
     version::check(ctx, &app)?;
     let releases = ctx.list::<Release>("").await?;
+    let find = |number: u32| releases.iter().find(|release| release.spec.number == number);
     if let Some(point) = UpdatePoint::of(&app).filter(|point| is_of_release(point, &releases, number)) {
-        return Box::pin(undo_update(ctx, &point, &releases, note)).await;
+        let options = rollback::options(ctx, &app, find(point.before), config).await?;
+        return Box::pin(undo_update(ctx, &point, &releases, options, note)).await;
     }
     let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());
+    let options = rollback::options(ctx, &app, find(live), config).await?;
     for point in points {
         let (kind, old) = (point.addon_kind(), &point.database);
         let Some(time) = &point.time else {
@@ -46,7 +54,7 @@ pub(crate) async fn roll_back(ctx: &Context, number: u32, note: Option<String>) 
         ctx.warn(format!("if the app's shpyrd.yaml lists {old} under `bindings`, replace it with {new}"));
         moves.add(kind, old, &new);
     }
-    let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, moves.request(live)), |_| Ok(()));
+    let change = Change::rollback_with(&live.to_string(), &options, &moves);
     let request = change.submit(ctx, note.or_else(|| Some(format!("with the data from before v{number}")))).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
 }
@@ -57,7 +65,13 @@ fn is_of_release(point: &UpdatePoint, releases: &[Release], number: u32) -> bool
 }
 
 /// Rolls back all images to those from before `app update`, on copies of the data that it has backed up.
-async fn undo_update(ctx: &Context, point: &UpdatePoint, all: &[Release], note: Option<String>) -> Outcome<Submitted> {
+async fn undo_update(
+    ctx: &Context,
+    point: &UpdatePoint,
+    all: &[Release],
+    options: Options,
+    note: Option<String>,
+) -> Outcome<Submitted> {
     let (before, number) = (point.before, point.before + 1);
     if all.iter().any(|release| release.spec.number == before && release.is_trimmed()) {
         return Err(refused(format!(
@@ -68,8 +82,7 @@ async fn undo_update(ctx: &Context, point: &UpdatePoint, all: &[Release], note: 
         ctx.warn(format!("the update to v{number} has no backups, so only the images return"));
     }
     let moves = update_copies::make(ctx, &point.backups, number, all).await?;
-    let request = moves.request(before).replacen(&before.to_string(), &format!("{before}{WITH_IMAGES}"), 1);
-    let change = Change::new(Goal::stamped(annotation::ROLLBACK_TO, request), |_| Ok(()));
+    let change = Change::rollback_with(&before.to_string(), &Options { images: true, ..options }, &moves);
     let request = change.submit(ctx, note.or_else(|| Some(format!("undoes the update to v{number}")))).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
 }
@@ -89,9 +102,7 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
             format!("switch the app to an earlier backup with `bko-install app {verb} restore NAME --as NEW --switch`");
         return Err(refused(format!("v{number} has no restore point: {why}")).hint(hint));
     }
-    let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
-    let earlier = releases.iter().filter(was_live).filter(|release| release.spec.number < number);
-    let why = match earlier.max_by_key(|release| release.spec.number) {
+    let why = match previous(releases, Some(number)) {
         // The controller would refuse it too, but only after the copies have been started on a disk that is short.
         Some(live) if live.is_trimmed() => format!("the image of v{} was deleted to free disk space", live.spec.number),
         Some(live) => return Ok((live.spec.number, points)),
@@ -138,6 +149,7 @@ fn is_unused_copy(database: &Resource, wanted: &Recovery, releases: &[Release]) 
 
 #[cfg(test)]
 mod tests {
+    use bko_apps_core::api::annotation;
     use serde_json::{Value, json};
 
     use super::*;

@@ -129,7 +129,7 @@
   action:
     requires:
       name the release to go back to: form.release
-    call: {operation: rollback, body: {release: form.release|whole, note: form.note or none}}
+    call: {operation: rollback, body: {release: form.release|whole, config: form.config or none, note: form.note or none}}
     then: *follow
 
 - path: /apps/{project}/scale

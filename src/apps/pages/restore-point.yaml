@@ -2,5 +2,5 @@
   template: restore-point.html
   reads: {app: getAppOverview, changes: getReleaseChanges}
   action:
-    call: {operation: rollBackData, body: {note: form.note or none}}
+    call: {operation: rollBackData, body: {config: form.config or none, note: form.note or none}}
     then: url('/apps', path.project, 'changes', answer.handle)

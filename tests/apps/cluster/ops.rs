@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Result, anyhow, ensure};
-use bko_apps::ops::{Change, Context, Deploy, Event, Outcome, config, inspect, lifecycle};
+use bko_apps::ops::{Change, Context, Deploy, Event, Outcome, Rollback, config, inspect, lifecycle};
+use bko_apps_core::rollback::ConfigChoice;
 use bko_testkit::{Cluster, Test, test};
 
 use crate::project::Project;
@@ -31,7 +32,12 @@ async fn an_app_is_released_and_rolled_back_without_a_command_line(cluster: Arc<
             assert!(refusal.is_some_and(|error| error.to_string().contains(limit)), "{limit}");
         }
         let (_, change) = config::write(ctx, &[("A".into(), Some("1".into()))].into(), None, None).await?;
-        let live = [deployed, live_after(ctx, change).await?, live_after(ctx, Change::rollback(None)).await?];
+        let configured = live_after(ctx, change).await?;
+        let refusal = Change::rollback(ctx, Rollback::default()).await.err().and_then(|failure| failure.error);
+        assert!(refusal.is_some_and(|error| error.to_string().ends_with("these config vars: A")));
+        let back =
+            Change::rollback(ctx, Rollback { config: Some(ConfigChoice::Restore), ..Rollback::default() }).await?;
+        let live = [deployed, configured, live_after(ctx, back).await?];
         Outcome::Ok((created, live, inspect::releases(ctx).await?))
     });
     let (created, live, releases) = task.await?.map_err(|failure| anyhow!("{failure:?}"))?;

@@ -120,7 +120,8 @@ async fn a_rollback_restores_image_and_config_vars(cluster: Arc<Cluster>) -> Res
     project.deploy(json!({"image": project.image("2").await?})).await?;
     project.live(3).await?;
 
-    project.roll_back("1").await?;
+    refusal(&project, "1", "these config vars: COLOUR").await?;
+    project.roll_back("1+restore-config").await?;
     let spec = &project.live(4).await?["spec"];
     ensure!(spec["rollbackTo"] == 1 && spec["reason"] == "rollback", "{spec}");
     ensure!(spec["image"] == first["spec"]["image"], "{spec}");

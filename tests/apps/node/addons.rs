@@ -221,7 +221,7 @@ async fn pods_are_lost(world: &World) -> Result<()> {
 
 async fn rollback(world: &World) -> Result<()> {
     world.sh(APP, "bko-install app config set THEME=dark").await?;
-    world.sh(APP, "bko-install app rollback").await?;
+    world.sh(APP, "bko-install app rollback --restore-config").await?;
     ensure!(world.object(APP, "releases/guestbook-v3").await?["spec"]["rollbackTo"] == 1);
     shows_all_three(world, &json!(3)).await
 }

@@ -45,7 +45,7 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     world.stage("a person accepts empty storage", accept_empty_storage(world)).await?;
     world.stage("the app comes up", comes_up(world, &rows, 3)).await?;
     ensure!(world.app(APP).await?["status"]["projectId"] == id, "the project has another id");
-    let refusal = world.sh(APP, "! bko-install app rollback 1").await?;
+    let refusal = world.sh(APP, "! bko-install app rollback 1 --keep-config").await?;
     mentions(&refusal, &["the image of v1", "no longer exists"])?;
     world.stage("the old CI credentials build", build(world)).await?;
     world.stage("the person signs in", signs_in(world)).await?;

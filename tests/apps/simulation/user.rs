@@ -105,7 +105,7 @@ impl World {
             }
             Request::Rollback(number) => {
                 let to = number.map_or("previous".into(), |number| number.to_string());
-                Some((annotation::ROLLBACK_TO, format!("{to}@{token}")))
+                Some((annotation::ROLLBACK_TO, format!("{to}+restore-config@{token}")))
             }
             Request::Restart => Some((annotation::RESTARTED_AT, token.to_string())),
             Request::Cancel => {

@@ -172,7 +172,7 @@ await tell({
     await nina.follow("Roll back");
     mentions(await nina.text(), "API_KEY", "GREETING");
     await nina.check();
-    await nina.submit("Roll back to v2");
+    await nina.submit("Roll back to v2", { config: "restore" });
     await goesLive(4);
     await serves("greeting: none", "note: migrated");
   },

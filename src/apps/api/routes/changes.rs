@@ -9,9 +9,8 @@ use bko_apps_core::settings_file;
 use super::{Events, change, read, waits};
 use crate::api::console::open;
 use crate::api::wire::no_cache::{DeployOptions, RedeployOptions};
-use crate::api::wire::rollback::RollbackOptions;
 use crate::api::wire::{
-    Cancelled, ConfigChange, DeployQuery, Deployment, Reported, Resize, Restart, Scale, StoredSource, Wait,
+    Cancelled, ConfigChange, DeployQuery, Deployment, Reported, Resize, Restart, Rollback, Scale, StoredSource, Wait,
     check_sha256, check_text,
 };
 use crate::ops::hidden::{self, Listing};
@@ -153,14 +152,8 @@ async fn restart(call: Call, body: Restart) -> Answer {
     submit(&call, Order::Restart, body.note).await
 }
 
-async fn rollback(call: Call, body: RollbackOptions) -> Answer {
-    if !body.images {
-        return submit(&call, Order::Rollback(body.release), body.note).await;
-    }
-    check_text("note", body.note.as_ref())?;
-    let events = Events::default();
-    let ctx = open(&call, events.sink()).await?;
-    Ok(events.with(ops::roll_back_images(&ctx, body.release, body.note).await?))
+async fn rollback(call: Call, Rollback { release, images, config, note }: Rollback) -> Answer {
+    submit(&call, Order::Rollback(ops::Rollback { release, images, config }), note).await
 }
 
 async fn scale(call: Call, body: Scale) -> Answer {

@@ -6,6 +6,7 @@ use super::{number, read};
 use crate::api::console::{context, snapshot, snapshot_with};
 use crate::api::view::{Overview, ReleaseChanges, RequestState, RollbackQuery, Timeline, rollback_target};
 use crate::ops::inspect::{no_build, no_release};
+use crate::ops::rollback::undone;
 use crate::ops::{Context, Outcome, Request, because, variables};
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
@@ -61,7 +62,12 @@ async fn timeline(call: Call) -> Outcome<Timeline> {
 async fn release(call: Call) -> Outcome<ReleaseChanges> {
     let (number, now) = (number(&call, "release")?, snapshot(&call).await?);
     let (from, to) = (now.live_before(number), now.release(Some(number)).ok_or_else(|| no_release(number))?);
-    Ok(ReleaseChanges::new(from, to, variables::between(&project(&call)?, from, to).await?, &now))
+    let ctx = project(&call)?;
+    let mut changes = ReleaseChanges::new(from, to, variables::between(&ctx, from, to).await?, &now);
+    if let Some(from) = from.filter(|_| !to.restore_points().is_empty()) {
+        changes.undone = undone(&ctx, &now.app, from).await?;
+    }
+    Ok(changes)
 }
 
 async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
@@ -70,5 +76,8 @@ async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
     let number = release.or_else(|| rollback_target(&now)).ok_or_else(none)?;
     let (live, to) =
         (now.release(now.status.live_release), now.release(Some(number)).ok_or_else(|| no_release(number))?);
-    Ok(ReleaseChanges::new(live, to, variables::restored(&project(&call)?, live, to).await?, &now))
+    let ctx = project(&call)?;
+    let mut changes = ReleaseChanges::new(live, to, variables::restored(&ctx, live, to).await?, &now);
+    changes.undone = undone(&ctx, &now.app, to).await?;
+    Ok(changes)
 }

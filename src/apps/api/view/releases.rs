@@ -120,6 +120,9 @@ pub(in crate::api) struct ReleaseChanges {
     settings: Vec<Setting>,
     /// None if they are no longer kept.
     variables: Option<Differences>,
+    /// The config vars for which the rollback needs the choice `config`. For the changes of a release, that is the
+    /// rollback of code and data.
+    pub(in crate::api) undone: Vec<String>,
 }
 
 /// Something that differs. A side is none where it is not set.
@@ -141,7 +144,7 @@ impl ReleaseChanges {
     ) -> Self {
         let summary = |release| ReleaseSummary::of(release, now);
         let (cause, settings) = (Cause::of_release(to), settings(from, to));
-        Self { from: from.map(summary), to: summary(to), cause, settings, variables }
+        Self { from: from.map(summary), to: summary(to), cause, settings, variables, undone: Vec::new() }
     }
 }
 

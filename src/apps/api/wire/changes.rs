@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{AppSpec, Blob, Git, Source};
+use bko_apps_core::rollback::ConfigChoice;
 use bko_apps_core::settings_file::{has_only_process_images, protections};
 use bko_apps_core::validate;
 use bko_base::printable;
@@ -120,6 +121,23 @@ pub struct Archive {
 pub struct Rollback {
     /// The release to run again. Default: the one that was live before.
     pub release: Option<u32>,
+    /// Whether processes that have their own image and write to a volume return to their older image too.
+    #[serde(default)]
+    pub images: bool,
+    /// It is required if a config var has changed since that release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub config: Option<ConfigChoice>,
+    /// A note for the new release.
+    pub note: Option<String>,
+}
+
+/// A rollback of code and data.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DataRollback {
+    /// It is required if a config var has changed since the release whose code returns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub config: Option<ConfigChoice>,
     /// A note for the new release.
     pub note: Option<String>,
 }

@@ -105,9 +105,6 @@ pub struct Basis {
     pub pins: String,
 }
 
-/// Follows the release in the annotation `shpyrd.io/rollback-to`, for a rollback of every image.
-pub const WITH_IMAGES: &str = "+images";
-
 impl AppSpec {
     /// Whether the app needs neither a source nor an image, because each of its processes has its own image.
     pub fn is_imageless(&self) -> bool {

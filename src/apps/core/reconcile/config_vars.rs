@@ -144,13 +144,3 @@ pub(super) fn generate(pass: &Pass<'_>, wanted: &Environment) -> Step {
     marks.insert(annotation::SUBJECT.into(), printable::line(&format!("Generate {}", new.join(", ")), 200));
     Err(Stop::Change(vec![environment::store(&secret)]))
 }
-
-/// Adds those that the App needs to the config vars of an older release, which lacks them or has them empty. Otherwise
-/// a rollback would lose a generated key, and all that is encrypted with it.
-pub(super) fn keep_needed(pass: &Pass<'_>, config: &mut Variables) {
-    for (name, value) in environment::config_vars(pass) {
-        if pass.app.spec.config.contains_key(&name) && config.get(&name).is_none_or(|old| old.0.is_empty()) {
-            config.insert(name, value);
-        }
-    }
-}

@@ -36,7 +36,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
         .and_then(|()| schedules::check(pass, &pass.app.spec))
         .and_then(|()| wanted.check());
     if let Err(problem) = checked.and_then(|()| openness::check_first(pass)) {
-        return Ok(Some(problem.into()));
+        return with_config_alone(pass, problem).map(Some);
     }
     let latest = pass.releases.last().copied().map(|release| &release.spec);
     let mut basis = basis(pass, &config, latest.map(|spec| spec.basis.image.clone()).unwrap_or_default());
@@ -69,13 +69,14 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     basis.bindings.clone_from(&bound.basis);
     let spec = match composed(pass, basis.clone(), origin, &wanted, &bound).and_then(|new| fitting(pass, new)) {
         Ok(Some(spec)) => spec,
-        other => return Ok(other.err().map(State::from)),
+        Ok(None) => return Ok(None),
+        Err(problem) => return with_config_alone(pass, problem).map(Some),
     };
     let has_same_image = latest.is_some_and(|old| old.basis.image == basis.image);
     Ok(Some(match identity::decide(pass, spec)? {
         Ok(spec) => create_if_filled(pass, spec),
         // No request for an image would stay open, so a release without the new mount would count as the answer.
-        Err(problem) if problem.reason == mounts::MISPLACED && has_same_image => problem.into(),
+        Err(problem) if problem.reason == mounts::MISPLACED && has_same_image => with_config_alone(pass, problem)?,
         Err(problem) if problem.reason == process_users::REGISTRY_UNAVAILABLE => {
             pass.again(images::RETRY);
             State::new(AppPhase::Pending, problem.reason, problem.message)
@@ -86,6 +87,26 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
             without_image(pass, Basis { image: released, ..basis }, problem.into())?
         }
     }))
+}
+
+/// While the App's settings are refused, a changed config var is released without them, since it may replace a leaked key.
+fn with_config_alone(pass: &mut Pass<'_>, refusal: Problem) -> Step<State> {
+    let (config, refusal) = (environment::config_vars(pass), State::from(refusal));
+    let changed = environment::keyed(pass, &json::to_value(&config));
+    let latest = pass.releases.last().copied().filter(|_| pass.status.live_release.is_some());
+    let Some(old) = latest.map(|release| &release.spec).filter(|old| old.basis.config != changed) else {
+        return Ok(refusal);
+    };
+    let missing = config_vars::missing(pass, &Environment::wanted(pass, &config), config_vars::GOES_ON);
+    let Ok(bound) = bindings::resolve(pass, &old.bindings) else { return Ok(refusal) };
+    let environment = Environment::following(pass, &old.env_hash).with_bound(pass, &bound.values);
+    if missing.is_some_and(|missing| missing.are_in_use) || environment.check().is_err() {
+        return Ok(refusal);
+    }
+    let (basis, env_hash) = (Basis { config: changed, ..old.basis.clone() }, environment.hash(pass));
+    let spec = ReleaseSpec { basis, env_hash, reason: Reason::Config, rollback_to: None, ..old.clone() };
+    let Ok(Some(spec)) = fitting(pass, Some(spec)) else { return Ok(refusal) };
+    Ok(identity::decide(pass, spec)?.map_or(refusal, |spec| create_if_filled(pass, spec)))
 }
 
 /// The request stays open, so that setting the variables alone lets it go on.

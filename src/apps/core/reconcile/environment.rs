@@ -88,7 +88,7 @@ impl Environment {
     }
 
     /// The same with the present config vars. What a config var had hidden is taken from the App.
-    fn with_config(mut self, pass: &Pass<'_>) -> Self {
+    pub(super) fn with_config(mut self, pass: &Pass<'_>) -> Self {
         let wanted = Self::wanted(pass, &config_vars(pass));
         self.all.retain(|name, _| !self.config.contains(name));
         let is_config_var = |name: &String| self.config.contains(name) || wanted.config.contains(name);
@@ -135,12 +135,6 @@ impl Environment {
 
     pub(super) fn hash(&self, pass: &Pass<'_>) -> String {
         keyed(pass, &json::to_value(&(&self.all, &self.config)))
-    }
-
-    /// Its config vars, and the present ones that its bindings hide.
-    pub(super) fn config_vars(&self, pass: &Pass<'_>) -> Variables {
-        let hidden = config_vars(pass).into_iter().filter(|(name, _)| self.bound.contains(name));
-        self.all.clone().into_iter().filter(|(name, _)| self.config.contains(name)).chain(hidden).collect()
     }
 
     pub(super) fn check(&self) -> Result<(), Problem> {

@@ -8,8 +8,9 @@ use super::{
     Unavailable, bindings, config_vars, default_env, desired, images, kept_images, openness, process_secrets, quota,
     sizes, status, volumes,
 };
-use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, WITH_IMAGES, annotation};
+use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
 use crate::restore_point::Moves;
+use crate::rollback::{self, ConfigChoice, ConfigReturn, Options};
 use crate::volume_moves;
 
 /// Answers the annotation, if it is new. Returns what goes on for it.
@@ -22,9 +23,11 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         return Ok(None);
     }
     let chosen = Moves::read(request).and_then(|(to, moves)| {
-        Ok((choose(pass, to.trim_end_matches(WITH_IMAGES))?, moves, to.ends_with(WITH_IMAGES)))
+        let (to, options) = Options::read(to)?;
+        let (old, environment) = choose(pass, to)?;
+        Ok((old, with_config_vars(pass, old, environment, &options)?, moves, options.images))
     });
-    let ((old, environment), moves, with_images) = match chosen {
+    let (old, (environment, config), moves, with_images) = match chosen {
         Ok(found) => found,
         Err(why) => return refuse(pass, request, why),
     };
@@ -55,9 +58,6 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if let Some(why) = super::restore_points::shortfall(pass, (&old.spec.bindings, &wanted), number) {
         return refuse(pass, request, why);
     }
-    // Else the next `config set` would bring back the values that are left behind here.
-    let mut config = environment.config_vars(pass);
-    config_vars::keep_needed(pass, &mut config);
     let basis = desired::basis(pass, &config, images::rolled_back(pass));
     let basis = Basis { rollback: request.to_owned(), bindings: bound.basis, ..basis };
     let environment = environment.with_bound(pass, &bound.values);
@@ -80,8 +80,35 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Err(state) => return Ok(Some(state)),
     };
     sizes::drop_failed(pass, &old.spec)?;
+    // Else the next `config set` would bring back the values that are left behind here.
     restore(pass, &config);
     Ok(Some(desired::create(pass, spec)))
+}
+
+/// The environment of a rollback to `old`, and the app's config vars afterwards.
+fn with_config_vars(
+    pass: &Pass<'_>,
+    old: &Release,
+    environment: Environment,
+    options: &Options,
+) -> Result<(Environment, Variables), String> {
+    let present = environment::config_vars(pass);
+    if options.config == Some(ConfigChoice::Keep) {
+        let kept = environment.with_config(pass);
+        kept.check().map_err(|problem| problem.message)?;
+        return Ok((kept, present));
+    }
+    let ConfigReturn { config, undone } = ConfigReturn::new(&pass.app.spec, &present, &environment.secret(old));
+    let version = environment::config_secret(pass).metadata.resource_version;
+    let is_agreed = options.config == Some(ConfigChoice::Restore)
+        && options.config_version.as_deref().is_none_or(|agreed| agreed == version.as_deref().unwrap_or("0"));
+    if is_agreed || undone.is_empty() {
+        return Ok((environment, config));
+    }
+    let late =
+        if options.config.is_some() { "a config var was changed after the rollback was requested, and " } else { "" };
+    let why = rollback::needs_choice(old.spec.number, &undone);
+    Err(format!("{late}{why}; repeat it with --keep-config or --restore-config"))
 }
 
 /// An image of the rollback that its registry does not confirm. A process's own is not checked if it runs already.
@@ -107,12 +134,8 @@ fn refuse<T>(pass: &mut Pass<'_>, request: &str, why: String) -> Step<T> {
 
 fn choose<'a>(pass: &Pass<'a>, to: &str) -> Result<(&'a Release, Environment), String> {
     let old = match to {
-        "previous" => {
-            let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
-            let is_earlier = |release: &&Release| Some(release.spec.number) < pass.status.live_release;
-            let previous = pass.releases.iter().copied().filter(is_earlier).rfind(was_live);
-            previous.ok_or("no earlier release was live; specify a release by its number, which may be the live one")?
-        }
+        "previous" => rollback::previous(pass.releases.iter().copied(), pass.status.live_release)
+            .ok_or("no earlier release was live; specify a release by its number, which may be the live one")?,
         text => {
             let number: u32 = text
                 .trim_start_matches('v')

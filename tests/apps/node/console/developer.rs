@@ -88,7 +88,8 @@ async fn configure(app: Project<'_>) -> Result<()> {
 }
 
 async fn roll_back(app: Project<'_>) -> Result<()> {
-    mentions(&sh(app.world, "bko-install app rollback").await?, &["v3"])?;
+    mentions(&sh(app.world, "! bko-install app rollback").await?, &["GREETING", "--keep-config"])?;
+    mentions(&sh(app.world, "bko-install app rollback --restore-config").await?, &["v3"])?;
     shows(app, "greeting: hello").await
 }
 

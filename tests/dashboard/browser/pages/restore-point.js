@@ -16,7 +16,8 @@ export default (tour) => ({
     await eventually("the page has them", async () => (await olga.get(`${APP}/releases/2`)).includes("Restore points"));
     await visit(`${APP}/releases/2`, "from the write-ahead log", "None: it was not ready");
     await visit(await link("/releases/2/restore"), "What will happen", "variables of v1");
-    await olga.submit("Roll back code and data");
+    const asks = await olga.page.locator("select[name=config]").count();
+    await olga.submit("Roll back code and data", asks ? { config: "keep" } : {});
     mentions((await olga.texts("[role=alert]")).join(), "no database was created");
   },
 });

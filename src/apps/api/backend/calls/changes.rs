@@ -4,6 +4,7 @@ use std::fs::File;
 
 use bko_api::LONGEST_BODY;
 use bko_api_client::Operation;
+use bko_apps_core::rollback::ConfigChoice;
 use bko_base::error::Failure;
 use bko_base::printable;
 use futures::StreamExt as _;
@@ -11,10 +12,9 @@ use tokio_util::io::ReaderStream;
 
 use crate::api::Backend;
 use crate::api::wire::no_cache::{DeployOptions, RedeployOptions};
-use crate::api::wire::rollback::RollbackOptions;
 use crate::api::wire::{
-    Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote, Redeploy, Resize,
-    Restart, Rollback, Scale, StoredSource,
+    Cancelled, ConfigChange, DataRollback, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote,
+    Redeploy, Resize, Restart, Rollback, Scale, StoredSource,
 };
 use crate::ops::rehearse::RehearsalRequest;
 use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
@@ -47,7 +47,9 @@ impl Backend {
         let (note, call) = (note.map(|note| printable::clip(&note, LONGEST_TEXT)), |name| self.call(name, &[]));
         let call = match order {
             Order::Deploy(deploy) => self.deployment("deploy", &deploy, note)?,
-            Order::Rollback(release) => call("rollback")?.json(&Rollback { release, note }),
+            Order::Rollback(to) => {
+                call("rollback")?.json(&Rollback { release: to.release, images: to.images, config: to.config, note })
+            }
             Order::Promote { from, release } => call("promote")?.json(&Promote { from, release, note }),
             Order::Redeploy { rebuild } => call("redeploy")?.json(&Redeploy { rebuild, note }),
             Order::Restart => call("restart")?.json(&Restart { note }),
@@ -84,16 +86,14 @@ impl Backend {
         self.reported(call).await.map_err(advise_upgrade)
     }
 
-    /// Asks for a rollback in which every process returns to its older image.
-    pub(crate) async fn roll_back_images(&self, release: Option<u32>, note: Option<String>) -> Outcome<Submitted> {
-        let note = note.map(|note| printable::clip(&note, LONGEST_TEXT));
-        let call = self.call("rollback", &[])?.json(&RollbackOptions { release, images: true, note });
-        self.reported(call).await.map_err(advise_upgrade)
-    }
-
-    /// Asks for code and data as they were before the command of this release.
-    pub(crate) async fn roll_back_data(&self, release: u32, note: Option<String>) -> Outcome<Submitted> {
-        let call = self.call("rollBackData", &[&release.to_string()])?.json(&Restart { note });
+    /// Asks for code and data as they were before the command or the new image of this release.
+    pub(crate) async fn roll_back_data(
+        &self,
+        release: u32,
+        config: Option<ConfigChoice>,
+        note: Option<String>,
+    ) -> Outcome<Submitted> {
+        let call = self.call("rollBackData", &[&release.to_string()])?.json(&DataRollback { config, note });
         self.reported(call).await.map_err(advise_upgrade)
     }
 

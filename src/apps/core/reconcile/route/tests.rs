@@ -22,6 +22,7 @@ mod rehearsal_request;
 mod rehearsals;
 mod restore_points;
 mod restored;
+mod rollback_config;
 mod routes;
 mod saved_images;
 mod scaling;

@@ -14,14 +14,14 @@ use crate::bindings::{AddonKind, PUBLIC_ENDPOINT, PUBLIC_VARS};
 const SECRET: &str = "shop-env";
 
 impl World {
-    fn config_vars(&self) -> BTreeMap<String, String> {
+    pub(super) fn config_vars(&self) -> BTreeMap<String, String> {
         let secret = self.observed.secrets.iter().find(|secret| secret.name_any() == SECRET);
         let data = secret.and_then(|secret| secret.data.clone()).unwrap_or_default();
         data.into_iter().map(|(name, value)| (name, String::from_utf8(value.0).unwrap())).collect()
     }
 
     /// Sets or unsets one, and lets that take its course.
-    fn configure(&mut self, name: &str, value: Option<&str>) {
+    pub(super) fn configure(&mut self, name: &str, value: Option<&str>) {
         let mut all = self.config_vars();
         all.remove(name);
         all.extend(value.map(|value| (name.to_owned(), value.to_owned())));
@@ -37,7 +37,7 @@ impl World {
         self.run();
     }
 
-    fn request_at(&mut self, key: &str, value: &str) {
+    pub(super) fn request_at(&mut self, key: &str, value: &str) {
         self.observed.app.annotations_mut().insert(key.into(), value.into());
         self.run();
     }
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// The reason of `Ready`, and the latest release.
-    fn outcome(&self) -> (&str, u32) {
+    pub(super) fn outcome(&self) -> (&str, u32) {
         (&self.status().conditions[0].reason, self.status().latest_release.unwrap_or(0))
     }
 
@@ -252,7 +252,7 @@ fn compatibility_gives_variables_by_size_and_the_apps_own_win() {
     assert_eq!(world.given("web", ["WEB_CONCURRENCY_SET_BY"]), [""]);
     assert_eq!(world.given("web", sized), ["web.1", "512", ""]);
 
-    world.request_at(annotation::ROLLBACK_TO, "2");
+    world.request_at(annotation::ROLLBACK_TO, "2+restore-config");
     assert_eq!(world.given("web", ["HEROKU_RELEASE_VERSION", "WEB_CONCURRENCY"]), ["v5", "1"]);
     world.change(1, json!({"compatibility": null}));
     assert_eq!((world.outcome(), world.given("web", ["DYNO"])), (("Running", 6), [String::new()]));

@@ -205,7 +205,7 @@ pub const CLUSTER: &[Rule] = role![
     (GROUP, "releases", WATCH),
     (GROUP, "rehearsals", &["get", "list", "watch", "create", "update", "delete"]),
     (GROUP, "rehearsals/status", &["update"]),
-    (GROUP, "volumes", &["list", "watch", "create"]),
+    (GROUP, "volumes", &["list", "watch", "create", "update"]),
     (GROUP, ADDONS, &["get", "list", "watch", "create", "update", "patch"]),
     (GROUP, ADDON_STATUSES, &["update"]),
     ("apps", "deployments", WATCH),

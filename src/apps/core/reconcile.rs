@@ -28,6 +28,7 @@ mod images;
 mod kept_images;
 mod lost_volumes;
 mod masking;
+mod new_images;
 mod new_volumes;
 mod notices;
 mod once;
@@ -65,6 +66,7 @@ mod stopped_writers;
 mod stores;
 mod support;
 mod upstreams;
+mod volume_points;
 mod volumes;
 mod workloads;
 

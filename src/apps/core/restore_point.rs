@@ -1,10 +1,11 @@
-//! The state of a database just before a release command, and the rollback that returns to it. Pure.
+//! The state of data just before a release command or a new image, and the rollback that returns to it. Pure.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use crate::api::{Binding, Release, RestorePoint};
 use crate::bindings::AddonKind;
+use crate::data_kind::DataKind;
 
 /// The longest name of an add-on.
 #[doc(hidden)]
@@ -27,16 +28,16 @@ pub fn copy_name(original: &str, longest: usize, release: u32, attempt: u32) -> 
 }
 
 impl Release {
-    /// One for each bound database, once its release command has been started.
+    /// One for each bound database once its release command or its new image may start, and then for each volume.
     pub fn restore_points(&self) -> &[RestorePoint] {
         self.status.as_ref().map_or(&[], |status| &status.restore_points)
     }
 }
 
 impl RestorePoint {
-    /// The kind of its database.
-    pub fn addon_kind(&self) -> AddonKind {
-        self.kind.as_deref().and_then(|kind| kind.parse().ok()).unwrap_or(AddonKind::Postgres)
+    /// The kind of its database, or `Volume`.
+    pub fn data_kind(&self) -> DataKind {
+        self.kind.as_deref().and_then(DataKind::from_name).unwrap_or(DataKind::Postgres)
     }
 
     /// The name of a database that is made of it. Each further `attempt` after 1 gives another name.
@@ -48,7 +49,7 @@ impl RestorePoint {
     pub fn restore_command(&self, release: u32) -> Option<String> {
         let time = self.time.as_ref()?.0;
         let which = self.backup.as_ref().map_or(format!("--to {time}"), |backup| format!("--backup {backup}"));
-        let (verb, copy) = (self.addon_kind().verb(), self.copy_name(release, 1));
+        let (verb, copy) = (self.data_kind().verb(), self.copy_name(release, 1));
         Some(format!("`bko-install app {verb} restore {} {which} --as {copy}`", self.database))
     }
 }

@@ -87,9 +87,11 @@ impl UpdatePoint {
     pub fn has_made(&self, release: &ReleaseSpec, before: &ReleaseSpec) -> bool {
         let runs =
             |(name, pin): (&String, &Pin)| digest(&release.image_of(name).reference) == Some(pin.digest.as_str());
+        let is_own = |pin: &Pin| digest(&release.app_image().reference) == Some(pin.digest.as_str());
         (before.number, release.number.checked_sub(1)) == (self.before, Some(self.before))
             && !release.has_images_of(before)
             && self.processes.iter().all(runs)
+            && (!self.processes.is_empty() || self.own.as_ref().is_some_and(is_own))
     }
 }
 

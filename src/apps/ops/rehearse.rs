@@ -119,7 +119,7 @@ mod tests {
         let (earlier, present) = (&cluster(&["App"]), &cluster(&["App", "Rehearsal"]));
         let mut failures = vec![
             Box::pin(submit(earlier, deploy(None, false), None)).await.unwrap_err(),
-            Box::pin(restore_points::roll_back(earlier, 2, None)).await.unwrap_err(),
+            Box::pin(restore_points::roll_back(earlier, 2, None, None)).await.unwrap_err(),
         ];
         for (flag, is_enabled) in [(Some(true), false), (None, true)] {
             require_for(present, &deploy(flag, is_enabled)).await.unwrap();

@@ -1,12 +1,12 @@
-//! Returns code and data to the restore points of a release command, or to the backups of `app update`. Shell.
+//! Returns code and data to the restore points of a release, or to the backups of `app update`. Shell.
 //!
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
 use bko_apps_addons_core::names;
 use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint};
-use bko_apps_core::restore_point::Moves;
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::rollback::{ConfigChoice, Options, previous};
-use bko_apps_core::update_point::UpdatePoint;
+use bko_apps_core::update_point::{SavedData, UpdatePoint};
 use k8s_openapi::api::core::v1::Secret;
 
 use super::addons::backups::{self, Restore};
@@ -22,7 +22,7 @@ use super::{rollback, version};
 /// How many names are tried for a copy.
 const NAMES: u32 = 20;
 
-/// Rolls back to the release that was live before this one, on copies of its databases from before its command.
+/// Rolls back to the release that was live before this one, on copies of its data from before its command or its image.
 pub(crate) async fn roll_back(
     ctx: &Context,
     number: u32,
@@ -39,15 +39,20 @@ pub(crate) async fn roll_back(
         let options = rollback::options(ctx, &app, find(point.before), config).await?;
         return Box::pin(undo_update(ctx, &point, &releases, options, note)).await;
     }
-    let ((live, points), mut moves) = (way(&releases, number)?, Moves::default());
+    let (live, points) = way(&releases, number)?;
     let options = rollback::options(ctx, &app, find(live), config).await?;
+    let volumes = Vec::from_iter(points.iter().filter_map(saved_volume));
+    // The older images get the files that they have written.
+    let options = Options { images: !volumes.is_empty(), ..options };
+    let mut moves = Box::pin(update_copies::make(ctx, &volumes, number, &releases)).await?;
     for point in points {
-        let (kind, old) = (point.addon_kind(), &point.database);
+        let (kind, old) = (point.data_kind(), &point.database);
         let Some(time) = &point.time else {
             ctx.warn(format!("{kind} {point}, so it is left unchanged"));
             continue;
         };
-        let new = copy(ctx, point, number, &releases).await?;
+        let Some(kind) = kind.addon() else { continue };
+        let new = copy(ctx, kind, point, number, &releases).await?;
         ctx.emit(Event::Step(format!("Restoring {kind} {point}, as {new}")));
         let time = time.0;
         ctx.warn(format!("data written after {time:.0} exists only in {old}, which is left unchanged"));
@@ -57,6 +62,11 @@ pub(crate) async fn roll_back(
     let change = Change::rollback_with(&live.to_string(), &options, &moves);
     let request = change.submit(ctx, note.or_else(|| Some(format!("with the data from before v{number}")))).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
+}
+
+fn saved_volume(point: &RestorePoint) -> Option<SavedData> {
+    let (kind, backup) = (point.data_kind(), point.backup.clone()?);
+    kind.addon().is_none().then(|| SavedData { kind: kind.name().into(), name: point.database.clone(), backup })
 }
 
 fn is_of_release(point: &UpdatePoint, releases: &[Release], number: u32) -> bool {
@@ -94,12 +104,16 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
     let commands = Vec::from_iter(points.iter().filter_map(|point| point.restore_command(number)));
     if commands.is_empty() {
         let why = match points {
-            [] => "a restore point is created only when a release command runs with a database attached".into(),
-            _ => Vec::from_iter(points.iter().map(|point| format!("{} {point}", point.addon_kind()))).join("; "),
+            [] => "one is created only when a release command or a new image gets data that is backed up".into(),
+            _ => Vec::from_iter(points.iter().map(|point| format!("{} {point}", point.data_kind()))).join("; "),
         };
-        let verb = points.first().map_or("pg", |point| point.addon_kind().verb());
-        let hint =
-            format!("switch the app to an earlier backup with `bko-install app {verb} restore NAME --as NEW --switch`");
+        let mut kinds = release.spec.bindings.iter().filter_map(|binding| binding.addon_kind());
+        let hint = match kinds.find(|kind| kind.is_database()).map(|kind| kind.verb()) {
+            Some(verb) => format!(
+                "switch the app to an earlier backup with `bko-install app {verb} restore NAME --as NEW --switch`"
+            ),
+            None => "`bko-install app backups` lists the app's data and its backups".into(),
+        };
         return Err(refused(format!("v{number} has no restore point: {why}")).hint(hint));
     }
     let why = match previous(releases, Some(number)) {
@@ -113,8 +127,14 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
 }
 
 /// Makes the copy, unless an earlier try has left one that no release has had. Returns its name.
-async fn copy(ctx: &Context, point: &RestorePoint, number: u32, releases: &[Release]) -> Outcome<String> {
-    let (kind, from, backup) = (point.addon_kind(), &point.database, point.backup.clone());
+async fn copy(
+    ctx: &Context,
+    kind: AddonKind,
+    point: &RestorePoint,
+    number: u32,
+    releases: &[Release],
+) -> Outcome<String> {
+    let (from, backup) = (&point.database, point.backup.clone());
     let to = point.time.as_ref().filter(|_| backup.is_none()).map(|time| time.0.to_string());
     let wanted =
         Recovery { from: from.clone(), target_time: to.clone(), backup: backup.clone(), ..Recovery::default() };

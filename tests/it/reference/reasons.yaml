@@ -56,8 +56,9 @@ sections:
       ReleaseCommandFailed: >-
         Fix what its last lines say, and deploy or change the config. Return to its restore point if it has done harm.
       RunOnceFailed: A process with `once` has failed. Fix what its last lines say; the next release runs it again.
+      WaitingForBackup: A new image waits for [the backups of the data](../apps/updates.md) that it could change.
       RestorePointFailed: >-
-        The release command has not run. Fix the database's backups and redeploy, or set `rollout.backup` to `false`.
+        The release command or the new image has not started. Fix the backups and redeploy, or set `rollout.backup` to `false`.
       RehearsalFailed, WaitingForAcceptance: >-
         The [rehearsal](#rehearsals) has failed or is held. Read its report; production is unchanged.
       CrashLoop: A process exited by itself, also with code 0, or ran out of memory, against which `app resize` helps.

@@ -234,7 +234,7 @@ pub struct Rollout {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub watch: Option<String>,
-    /// Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`.
+    /// Whether a release command or a new image waits for the backups that are its restore points. Default: `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<bool>,
 }

@@ -160,23 +160,23 @@ pub struct ReleaseStatus {
     /// What to change or to type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// To what each bound database can return. They are written just before the release command starts.
+    /// To what databases and volumes can return. They are written just before the release command or a new image starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restore_points: Vec<RestorePoint>,
 }
 
-/// The state of a database just before a release command.
+/// The state of a database or a volume just before a release command or a new image.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 pub struct RestorePoint {
-    /// The name of the database.
+    /// The name of the database or the volume.
     pub database: String,
     /// Its kind. Default: `Postgres`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The time of that state. Absent if the database has no restore point.
+    /// The time of that state. Absent if there is no restore point.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<MicroTime>,
-    /// The dump that holds it. Without one, the database's log does.
+    /// The backup that holds it. Without one, the database's log does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
     /// Why it has none.

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::cancel::CANCELLED;
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, owns};
 use super::environment::Environment;
-use super::{Write, process_secrets, rehearsals, status};
+use super::{Write, new_images, process_secrets, rehearsals, status};
 use crate::api::{Reason, Release, ReleasePhase, RollbackAnswer};
 use crate::validate::{Problem, RELEASE};
 
@@ -26,8 +26,10 @@ pub(super) fn count<'a>(pass: &mut Pass<'a>) -> Option<&'a Release> {
     if let Some(flag) = rehearsals::answered(release) {
         pass.status.observed_rehearse = Some(flag);
     }
-    // A rehearsal or a release command can take long, and the cancelled release must not stay half rolled meanwhile.
-    let is_slow = new.processes.contains_key(RELEASE) || rehearsals::is_needed(release);
+    // A rehearsal, a backup or a release command can take long, and the cancelled release must not stay half rolled.
+    let is_slow = new.processes.contains_key(RELEASE)
+        || rehearsals::is_needed(release)
+        || new_images::at_risk(pass, release).is_some();
     if pass.status.rolling_since.take().is_some() && is_slow {
         let live = pass.status.live_release;
         status::set_target(&mut pass.status, live);

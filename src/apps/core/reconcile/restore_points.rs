@@ -1,4 +1,4 @@
-//! What each bound database can return to if a release command goes wrong: a time of its log, or a dump.
+//! What data can return to if a release command or a new image goes wrong: a time of a database's log, or a backup.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,14 @@ use bko_workload::live;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::context::Pass;
-use super::{Write, bindings};
+use super::volume_points::{self, Lack};
+use super::{Write, bindings, new_images};
 use crate::api::{Binding, Postgres, RESTORED_EARLIER, Reason, Release, RestorePoint, annotation};
-use crate::bindings::{Addon, AddonKind};
+use crate::bindings::Addon;
+use crate::data_kind::DataKind;
 use crate::validate::Problem;
 
-/// Why a release command may not start.
+/// Why a release command or a new image may not start.
 pub(super) enum Obstacle {
     /// What it waits for.
     Waiting(String),
@@ -20,53 +22,67 @@ pub(super) enum Obstacle {
     Failed(Problem),
 }
 
-/// Why a database lacks the restore point that it should have.
-enum Lack {
-    Dumping,
-    NotReady,
-    Failed(String),
-}
-
 /// Asks for the dumps that the release command needs.
 pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Option<Obstacle> {
-    all(pass, release).err()
+    all(pass, release, None).err()
 }
 
 /// The same, and then writes the points into the Release. They are written once, and before the Job is resumed, so
 /// that none can be later than the command's start.
 pub(super) fn record(pass: &mut Pass<'_>, release: &Release) -> Option<Obstacle> {
-    match all(pass, release) {
-        Err(obstacle) => return Some(obstacle),
-        Ok(points) if points.is_empty() => {}
-        Ok(points) => {
-            let mut release = release.clone();
-            release.status.get_or_insert_default().restore_points = points;
-            pass.write(Write::status(&release));
-        }
-    }
-    None
+    all(pass, release, None).map(|points| store(pass, release, points)).err()
 }
 
-/// Those that the Release does not have yet. The data of a preview is not kept.
-fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obstacle> {
+/// Takes and records the points that a new image needs. Returns an obstacle until the Release has them.
+pub(super) fn before_new_images(pass: &mut Pass<'_>, release: &Release) -> Option<Obstacle> {
+    let volumes = new_images::at_risk(pass, release)?;
+    match all(pass, release, Some(volumes)) {
+        Err(obstacle) => Some(obstacle),
+        Ok(points) if points.is_empty() => None,
+        Ok(points) => {
+            store(pass, release, points);
+            Some(Obstacle::Waiting(format!("v{} is recording its restore points", release.spec.number)))
+        }
+    }
+}
+
+fn store(pass: &mut Pass<'_>, release: &Release, points: Vec<RestorePoint>) {
+    if !points.is_empty() {
+        let mut release = release.clone();
+        release.status.get_or_insert_default().restore_points = points;
+        pass.write(Write::status(&release));
+    }
+}
+
+/// Those that the Release does not have yet. The data of a preview is not kept. `volumes` is given for a new image.
+fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) -> Result<Vec<RestorePoint>, Obstacle> {
     if pass.preview.is_some() || !release.restore_points().is_empty() {
         return Ok(Vec::new());
     }
-    let (mut points, mut waiting, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let (risk, held) = match volumes {
+        Some(_) => ("new image", "the new image was not started"),
+        None => ("release command", "the release command was not run"),
+    };
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     for binding in release.spec.bindings.iter().filter(|binding| seen.insert((&binding.kind, &binding.name))) {
-        // Other add-ons have no schema for a release command to migrate.
+        // Other add-ons have no schema to migrate.
         let Some(kind) = binding.addon_kind().filter(|kind| kind.is_database()) else { continue };
-        match point(pass, release, bindings::addon(pass, binding)) {
+        found.push((DataKind::from(kind), binding.name.as_str(), point(pass, release, bindings::addon(pass, binding))));
+    }
+    for name in volumes.into_iter().flatten() {
+        found.push((DataKind::Volume, name, volume_points::point(pass, name, &request(release))));
+    }
+    let (mut points, mut waiting) = (Vec::new(), Vec::new());
+    for (kind, name, point) in found {
+        match point {
             Ok(point) => {
-                let kind = (kind != AddonKind::Postgres).then(|| kind.to_string());
-                points.push(RestorePoint { database: binding.name.clone(), kind, ..point });
+                let kind = (kind != DataKind::Postgres).then(|| kind.to_string());
+                points.push(RestorePoint { database: name.into(), kind, ..point });
             }
-            Err(Lack::Dumping) => waiting.push((kind, binding.name.clone())),
-            Err(Lack::NotReady) => waiting.push((kind, format!("{} (which is not ready)", binding.name))),
+            Err(Lack::BackingUp) => waiting.push((kind, name.to_owned())),
+            Err(Lack::NotReady) => waiting.push((kind, format!("{name} (which is not ready)"))),
             Err(Lack::Failed(why)) => {
-                let name = &binding.name;
-                let message =
-                    format!("the release command was not run, since {kind} {name} has no restore point: {why}");
+                let message = format!("{held}, since {kind} {name} has no restore point: {why}");
                 return Err(Obstacle::Failed(Problem::new("RestorePointFailed", message)));
             }
         }
@@ -75,30 +91,35 @@ fn all(pass: &mut Pass<'_>, release: &Release) -> Result<Vec<RestorePoint>, Obst
         return Ok(points);
     }
     let (number, names) = (release.spec.number, listed(&waiting));
-    let message =
-        format!("v{number} is waiting for a backup of {names}, which is the restore point for its release command");
-    Err(Obstacle::Waiting(message))
+    Err(Obstacle::Waiting(format!(
+        "v{number} is waiting for a backup of {names}, which is the restore point for its {risk}"
+    )))
 }
 
-/// Names databases, such as `Postgres a and b and MariaDB c`.
-fn listed(databases: &[(AddonKind, String)]) -> String {
-    let of_one_kind = |group: &[(AddonKind, String)]| {
+/// The value of the annotation by which a release asks for its backups, and finds them again.
+fn request(release: &Release) -> String {
+    format!("release v{} {}", release.spec.number, release.metadata.uid.as_deref().unwrap_or_default())
+}
+
+/// Names data, such as `Postgres a and b and MariaDB c`.
+fn listed(data: &[(DataKind, String)]) -> String {
+    let of_one_kind = |group: &[(DataKind, String)]| {
         let names = Vec::from_iter(group.iter().map(|(_, name)| name.as_str())).join(" and ");
         format!("{} {names}", group[0].0)
     };
-    Vec::from_iter(databases.chunk_by(|one, next| one.0 == next.0).map(of_one_kind)).join(" and ")
+    Vec::from_iter(data.chunk_by(|one, next| one.0 == next.0).map(of_one_kind)).join(" and ")
 }
 
 /// A point without a time says why the release command may run without one.
 fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Result<RestorePoint, Lack> {
-    let missing = |why: &str| Ok(RestorePoint { missing: Some(why.into()), ..RestorePoint::default() });
+    let missing = |why: &str| Ok(volume_points::missing(why));
     // A MariaDB has a subset of these fields.
     let decoded = addon.and_then(|addon| Some((addon, json::from_value::<Postgres>(&addon.object).ok()?)));
     let Some((addon, Postgres { metadata, spec, status })) = decoded else {
         return missing("the database was not found");
     };
     let status = status.unwrap_or_default();
-    let request = format!("release v{} {}", release.spec.number, release.metadata.uid.as_deref().unwrap_or_default());
+    let request = request(release);
     let dump = status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
     let asked = metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
     let is_unanswered = asked.is_some_and(|asked| status.observed_backup_request.as_ref() != Some(asked));
@@ -108,7 +129,7 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Resul
     if pass.config.backup.url.is_empty() {
         return missing("the installation has no backup location");
     } else if is_coming && is_wanted && bindings::is_ready(addon) {
-        return Err(Lack::Dumping);
+        return Err(Lack::BackingUp);
     } else if condition::is_true(&status.addon.conditions, "Log") {
         return Ok(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
     }
@@ -127,22 +148,29 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Resul
         // It may be back by the time that the command connects.
         _ if !bindings::is_ready(addon) => Err(Lack::NotReady),
         // Somebody else waits for the answer to that request.
-        _ if is_unanswered => Err(Lack::Dumping),
+        _ if is_unanswered => Err(Lack::BackingUp),
         _ if asked == Some(&request) => Err(Lack::Failed("its backup is no longer listed".into())),
         _ => {
             let mut object = addon.object.clone();
             live::annotate(&mut object, annotation::BACKUP_AT, Some(request));
             pass.write(Write::Update(object));
-            Err(Lack::Dumping)
+            Err(Lack::BackingUp)
         }
     }
+}
+
+/// The way back from a new image that has failed, if it may have changed the files of a volume.
+pub(super) fn way_back_from_image(release: &Release) -> Option<String> {
+    release.restore_points().iter().find(|point| point.data_kind() == DataKind::Volume && point.time.is_some())?;
+    let number = release.spec.number;
+    Some(format!("if the new image has damaged data, `bko-install app rollback --data-before v{number}` returns both"))
 }
 
 /// What a release command that was cut short means for the databases, and the way back.
 pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
     let (points, number) = (release.restore_points(), release.spec.number);
     points.first()?;
-    let names = listed(&Vec::from_iter(points.iter().map(|point| (point.addon_kind(), point.database.clone()))));
+    let names = listed(&Vec::from_iter(points.iter().map(|point| (point.data_kind(), point.database.clone()))));
     let mut said = vec![format!("{names} may be partly migrated")];
     let has_point = |release: &Release| release.restore_points().iter().any(|point| point.time.is_some());
     let back = |number: u32| format!("`bko-install app rollback --data-before v{number}`");
@@ -168,7 +196,7 @@ pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
         );
     }
     said.extend(
-        points.iter().filter(|point| point.time.is_none()).map(|point| format!("{} {point}", point.addon_kind())),
+        points.iter().filter(|point| point.time.is_none()).map(|point| format!("{} {point}", point.data_kind())),
     );
     Some(said.join("; "))
 }

@@ -105,6 +105,13 @@ fn prepare(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads
     if let Some(message) = addon_sleep::awaited(pass, unstarted)? {
         return Ok(State::new(AppPhase::Pending, "WaitingForAddon", message));
     }
+    if let Some(obstacle) = unstarted.and_then(|release| restore_points::before_new_images(pass, release))
+        && let Some(message) = hold_back(pass, release, obstacle)?
+    {
+        pass.again(POLL_INTERVAL);
+        // In the phase `Releasing`, a backup that stops the writers of its volume would wait for this release.
+        return Ok(State::new(AppPhase::Pending, "WaitingForBackup", message));
+    }
     if let Some(state) = start_services(pass, release, health, workloads)? {
         return Ok(state);
     }

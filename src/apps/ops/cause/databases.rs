@@ -18,7 +18,10 @@ pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<
     let mut all = Vec::new();
     for (kind, name) in BTreeSet::from_iter(addons.filter(|(kind, _)| kind.is_database())) {
         let verb = kind.verb();
-        let point = release.restore_points().iter().find(|point| point.addon_kind() == kind && point.database == *name);
+        let point = release
+            .restore_points()
+            .iter()
+            .find(|point| point.data_kind().addon() == Some(kind) && point.database == *name);
         if point.is_some_and(|point| point.time.is_some()) {
             continue;
         }

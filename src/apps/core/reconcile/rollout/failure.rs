@@ -47,7 +47,12 @@ pub(super) fn fail<T>(pass: &mut Pass<'_>, release: &Release, Finding { problem,
     let mut hint = hint.or_else(|| ended.map(|pod| hints::of_exit(pod, &log)));
     let has_command_ended = pass.status.target_release == Some(release.spec.number);
     let is_cut_short = problem.reason == "ReleaseCommandFailed" || (problem.reason == CANCELLED && !has_command_ended);
-    if let Some(way_back) = restore_points::way_back(pass, release).filter(|_| is_cut_short) {
+    let way_back = if is_cut_short {
+        restore_points::way_back(pass, release)
+    } else {
+        restore_points::way_back_from_image(release)
+    };
+    if let Some(way_back) = way_back {
         let way_on = hint.or_else(|| hints::of_reason(problem.reason));
         hint = Some(Vec::from_iter([way_back].into_iter().chain(way_on)).join("; "));
     }

@@ -38,7 +38,7 @@ pub(super) fn of_reason(reason: &str) -> Option<String> {
         "ReleaseCommandFailed" => "`bko-install app redeploy` runs the release command again",
         "RunOnceFailed" => "fix what its log says; `bko-install app redeploy` runs the process again",
         "RestorePointFailed" => {
-            "`bko-install app pg info NAME` or `app mariadb info NAME` shows why; fix that and run `bko-install app \
+            "`bko-install app backups` shows the state of each backup; fix the cause and run `bko-install app \
              redeploy`, or deploy without a restore point by setting rollout.backup to false in shpyrd.yaml"
         }
         _ => return None,

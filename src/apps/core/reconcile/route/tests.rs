@@ -11,6 +11,7 @@ mod entrances;
 mod exits;
 mod health_checks;
 mod hosts;
+mod new_images;
 mod paused;
 mod policies;
 mod policy_wait;

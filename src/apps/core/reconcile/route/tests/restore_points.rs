@@ -113,7 +113,7 @@ fn every_kind_with_dumps_gets_a_restore_point() {
         };
         world.proceed();
         let points = world.observed.releases.last().unwrap().restore_points();
-        assert!(points.iter().any(|point| point.time.is_some() && Some(point.addon_kind()) == kind.addon()), "{kind}");
+        assert!(points.iter().any(|point| point.time.is_some() && point.data_kind() == kind), "{kind}");
     }
 }
 
@@ -248,4 +248,16 @@ fn a_rollback_does_not_move_to_a_copy_that_falls_short_of_its_restore_point() {
     let refusal = world.status().rollback.clone().unwrap().refusal.unwrap();
     assert!(refusal.contains("reach only noon") && refusal.contains("attach copy --replace db"), "{refusal}");
     assert_eq!(world.observed.app.spec.bindings[0].name, "db");
+}
+
+#[test]
+fn a_new_image_without_a_release_command_waits_for_a_dump_too() {
+    let mut world = deploying_with(AddonKind::MariaDb, json!({}));
+    world.edit(json!({"processes": null}));
+    let [request] = <[String; 1]>::try_from(world.proceed()).unwrap();
+    assert_eq!((world.outcome(), world.status().target_release), (("WaitingForBackup", 2), Some(1)));
+    world.change_database_of(AddonKind::MariaDb, "db", dumped(&request, "Proved"));
+    world.proceed();
+    assert_eq!(world.status().live_release, Some(2));
+    assert_eq!(world.points(), ["db at 1970-01-01T00:01:50Z from the backup b1"]);
 }

@@ -1,0 +1,40 @@
+//! A new image may convert the data that it finds, so the app's data gets restore points before that image starts.
+
+use std::collections::BTreeSet;
+
+use super::context::Pass;
+use crate::api::{Process, Reason, Release, ReleaseSpec};
+use crate::image_copy::digest;
+use crate::update_point::UpdatePoint;
+use crate::validate::RELEASE;
+use crate::validate::order::is_stack;
+
+fn written(process: &Process) -> impl Iterator<Item = &str> {
+    process.volumes.iter().filter(|mount| !mount.read_only).map(|mount| mount.name.as_str())
+}
+
+/// The volumes to back up with the databases, if this release must wait for that before any of its processes starts.
+pub(super) fn at_risk<'a>(pass: &Pass<'a>, release: &Release) -> Option<BTreeSet<&'a str>> {
+    // Without a target, the app comes from an archive and its data from the backups.
+    let live = &pass.release(pass.status.live_release).filter(|_| pass.status.target_release.is_some())?.spec;
+    let new = &release.spec;
+    let can_back_up = !pass.config.backup.url.is_empty() && !pass.config.drill && pass.preview.is_none();
+    // A rollback is the way out of an outage, and `app update` has taken its backups or was told not to.
+    let is_exempt =
+        new.reason == Reason::Rollback || UpdatePoint::of(pass.app).is_some_and(|it| it.has_made(new, live));
+    if !can_back_up || is_exempt {
+        return None;
+    }
+    let volumes = BTreeSet::from_iter(live.processes.values().flat_map(written));
+    let has_database = new.bindings.iter().any(|one| one.addon_kind().is_some_and(|kind| kind.is_database()));
+    let has_data = |process: &Process| has_database || written(process).any(|name| volumes.contains(name));
+    let is_due = new.processes.iter().any(|(name, process)| has_data(process) && is_new(live, new, name));
+    // A release command that is the first to run gets the points of the databases itself, just before it starts.
+    let is_left_to_command = volumes.is_empty() && new.processes.contains_key(RELEASE) && !is_stack(&new.processes);
+    (is_due && !is_left_to_command).then_some(volumes)
+}
+
+/// Whether a process gets another image. The same digest under another name, such as a mirror's, is the same image.
+fn is_new(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
+    digest(&live.image_of(name).reference) != digest(&new.image_of(name).reference)
+}

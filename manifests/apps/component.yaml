@@ -120,7 +120,7 @@ values:
     min: 0
     max: 300
     default: 7
-    description: Seconds for which a new instance must stay ready before an old one is stopped, for apps without rollout.watch
+    description: Seconds for which a new instance must stay ready before an old one is stopped, for apps without rollout.watch; a process without a health check is watched four times as long
   apps.globals:
     type: map
     items: string

@@ -230,7 +230,8 @@ pub struct Rollout {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub deadline: Option<String>,
-    /// How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`.
+    /// How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`, and
+    /// four times that before a process without a health check goes live.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub watch: Option<String>,

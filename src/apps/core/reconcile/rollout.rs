@@ -11,6 +11,7 @@ mod probe;
 mod rehearsal;
 mod room;
 mod stack;
+mod watch;
 
 use bko_base::condition;
 use bko_workload::job;

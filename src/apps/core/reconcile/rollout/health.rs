@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 use super::finding::{Finding, Health, starts};
-use super::{instance, stack};
+use super::{instance, stack, watch};
 use crate::api::{ProcessStatus, label};
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::{order, prestart, revision, workloads};
@@ -83,16 +83,26 @@ fn process<'a>(
     let (is_rolled, is_rolling) = (deployment::rollout(live) == Rollout::Complete, pass.status.rolling_since.is_some());
     if is_rolled && !is_rolling {
         status.updated = status.ready;
-        return Ok(Health::Complete);
+        if !watch::has_recent_exit(pass, name) {
+            return Ok(Health::Complete);
+        }
     }
 
     // Also when the Deployment is complete: it counts an instance that its kubelet saw running between two crashes.
-    let mut pods = instances(pass, name, wanted, status)?;
+    let mut pods = if is_rolled && !is_rolling {
+        revision::instances(pass, name, revision::of(wanted))?.into_iter().filter(|pod| is_pod_ready(pod)).collect()
+    } else {
+        instances(pass, name, wanted, status)?
+    };
     // An evicted pod stays beside its successor. It explains only a rollout that does not get on.
     pods.retain(|pod| (is_rolling && !is_rolled) || !matches!(pod::phase(pod), "Failed" | "Succeeded"));
-    // While instances are only added, those that serve are not judged by their past.
-    pods.retain(|pod| is_rolling || !is_pod_ready(pod));
-    let mut all: Vec<_> = pods.iter().map(|pod| stack::judge_instance(pass, pod, name)).collect::<Step<_>>()?;
+    let judge = |pod: &&'a Pod| match is_pod_ready(pod) {
+        // Outside a rollout, an instance that serves is judged by its past only if it keeps crashing.
+        true if !is_rolling => Ok(watch::crash_loop(pass, pod, name).unwrap_or(Health::Complete)),
+        _ => stack::judge_instance(pass, pod, name),
+    };
+    let mut all: Vec<_> = pods.iter().map(judge).collect::<Step<_>>()?;
+    all.extend(pods.iter().filter(|_| is_rolling && is_rolled).filter_map(|pod| watch::unproven(pass, pod, name)));
     status.failing = all.iter().filter(|one| matches!(one, Health::Failing(_))).count().try_into().unwrap_or(i32::MAX);
     if !is_rolled {
         all.extend(refusal(pass, name, live));

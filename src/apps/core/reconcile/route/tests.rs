@@ -33,6 +33,7 @@ mod source_file;
 mod start_order;
 mod stopped_writers;
 mod volumes;
+mod watch;
 mod writes;
 
 use std::collections::BTreeMap;

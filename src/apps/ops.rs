@@ -28,6 +28,7 @@ mod event;
 pub(crate) mod exec;
 mod fit;
 mod follow;
+mod grants;
 pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod image_updates;

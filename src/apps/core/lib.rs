@@ -12,6 +12,7 @@
 //! | [`fork`] | where a preview builds |
 //! | [`promotion`] | an image that comes from the live release of another app |
 //! | [`rehearsal_request`] | a deploy that is rehearsed, and never released |
+//! | [`grants`] | which App the root and the ports of a namespace were granted to |
 //! | [`restore_point`] | the state of data before a release command or a new image, and the rollback to it |
 //! | [`rollback`] | the options of a rollback, and the config vars that it would undo |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
@@ -75,6 +76,7 @@ pub mod failures;
 pub mod fit;
 pub mod foreign_files;
 pub mod fork;
+pub mod grants;
 pub mod image;
 #[doc(hidden)]
 pub mod image_copy;

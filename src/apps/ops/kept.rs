@@ -13,11 +13,13 @@ use bko_apps_addons_core::volume_backups::LastUser;
 use bko_apps_core::api::annotation::EARLIER_BINDINGS;
 use bko_apps_core::api::{App, label};
 use bko_apps_core::config::Config;
+use bko_apps_core::grants::HAD_APP;
+pub(crate) use bko_apps_core::grants::{CREATED_AT, original_creation};
 use bko_apps_core::switches::earlier_bindings;
 use bko_apps_core::{preview, project};
 use k8s_openapi::api::core::v1::Namespace;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use schemars::JsonSchema;
@@ -26,13 +28,11 @@ use serde_json::json;
 
 use self::parts::Found;
 pub use self::parts::{ProjectPart, Remains};
-use self::record::{DESTROYED, HAD_APP, Protection, Record};
+use self::record::{DESTROYED, Protection, Record};
 use super::context::{Context, Failure, Outcome, ask, because, refused, timestamp};
 use super::inspect;
 use super::lifecycle::{self, patch_namespace};
 
-/// On an App, a Release or a Build that was restored from an archive: when it was first made.
-pub(crate) const CREATED_AT: &str = "shpyrd.io/created-at";
 /// An App's time of creation has whole seconds, and the project's audit trail begins there. After this pause, every
 /// entry of the app before it is earlier.
 const CREATION_PAUSE: Duration = Duration::from_secs(1);
@@ -256,12 +256,6 @@ pub(crate) async fn created_at(ctx: &Context) -> Outcome<Option<Timestamp>> {
 /// When an App was created, not counting restores.
 pub(crate) fn first_created(app: &App) -> Option<Timestamp> {
     original_creation(&app.metadata).map(|time| time.0)
-}
-
-/// When an App, a Release or a Build was created, not counting restores.
-pub(crate) fn original_creation(metadata: &ObjectMeta) -> Option<Time> {
-    let first = metadata.annotations.as_ref().and_then(|all| all.get(CREATED_AT)?.parse().ok());
-    first.map(Time).or_else(|| metadata.creation_timestamp.clone())
 }
 
 /// When `app destroy` deleted the App of this namespace.

@@ -1,5 +1,7 @@
 //! Grants and revokes the public TCP and UDP ports of a project, which are labels of its namespace. Shell.
 
+use bko_apps_core::api::App;
+use bko_apps_core::grants::are_for;
 use bko_apps_core::preview;
 use bko_apps_core::public_ports::{self, MARKER, Port, holders};
 use k8s_openapi::api::core::v1::Namespace;
@@ -10,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::context::{Context, Failure, Outcome, ask, refused, timestamp, unless, usage, uuid};
+use super::grants;
 use super::lifecycle::check_owner;
 use super::update::annotate_app;
 
@@ -25,7 +28,7 @@ pub(crate) struct GrantedPorts {
 
 /// Grants a port that no other project has. Repeating it changes nothing.
 pub(crate) async fn grant(ctx: &Context, port: Port) -> Outcome<GrantedPorts> {
-    let namespace = namespace(ctx).await?;
+    let (app, namespace) = project(ctx).await?;
     if preview::parent(&namespace.metadata).is_some() {
         return Err(refused(format!("{} is a preview, and previews have no public ports", ctx.name)));
     }
@@ -37,31 +40,34 @@ pub(crate) async fn grant(ctx: &Context, port: Port) -> Outcome<GrantedPorts> {
     let all = ask("list namespaces", unless(403, api.list(&params))).await?.ok_or_else(|| denied(ctx))?;
     let all = Vec::from_iter(all.items.into_iter().map(|namespace| namespace.metadata));
     match holders::find(&all).get(&port) {
-        Some(holder) if *holder == ctx.name => Ok(granted(&namespace)),
-        Some(holder) => Err(refused(format!("port {port} is granted to the app {holder}"))
+        Some(holder) if *holder == ctx.name && are_for(&namespace.metadata, &app) => Ok(granted(&namespace)),
+        Some(holder) if *holder != ctx.name => Err(refused(format!("port {port} is granted to the app {holder}"))
             .hint(format!("choose another port, or run `bko-install app revoke-port {port} --app {holder}`"))),
-        None => label(ctx, json!({MARKER: "true", port.label(): timestamp().as_second().to_string()})).await,
+        _ => {
+            let labels = json!({MARKER: "true", port.label(): timestamp().as_second().to_string()});
+            change(ctx, grants::patch(&namespace, &app, labels)).await
+        }
     }
 }
 
 /// Withdraws a grant, if the project has it.
 pub(crate) async fn revoke(ctx: &Context, port: Port) -> Outcome<GrantedPorts> {
-    namespace(ctx).await?;
-    label(ctx, json!({port.label(): null})).await
+    let (app, namespace) = project(ctx).await?;
+    change(ctx, grants::patch(&namespace, &app, json!({port.label(): null}))).await
 }
 
-/// The namespace of an app that exists.
-async fn namespace(ctx: &Context) -> Outcome<Namespace> {
-    ctx.app().await?;
+/// An app that exists, and its namespace.
+async fn project(ctx: &Context) -> Outcome<(App, Namespace)> {
+    let app = ctx.app().await?;
     let (api, name) = (Api::<Namespace>::all(ctx.client.clone()), &ctx.namespace);
     let found = ask(format!("read namespace {name}"), unless(403, api.get(name))).await?.ok_or_else(|| denied(ctx))?;
     check_owner(ctx, &found)?;
-    Ok(found)
+    Ok((app, found))
 }
 
-async fn label(ctx: &Context, labels: Value) -> Outcome<GrantedPorts> {
+async fn change(ctx: &Context, metadata: Value) -> Outcome<GrantedPorts> {
     let (api, name) = (Api::<Namespace>::all(ctx.client.clone()), &ctx.namespace);
-    let (params, patch) = (PatchParams::default(), Patch::Merge(json!({"metadata": {"labels": labels}})));
+    let (params, patch) = (PatchParams::default(), Patch::Merge(json!({"metadata": metadata})));
     let labelled = ask(format!("label namespace {name}"), unless(403, api.patch(name, &params, &patch))).await?;
     let labelled = labelled.ok_or_else(|| denied(ctx))?;
     annotate_app(&ctx.api(), &ctx.name, &[(CHANGED, Some(uuid()?))]).await?;

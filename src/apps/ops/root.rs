@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::context::{Context, Outcome, ask, ready, refused, unless, uuid};
+use super::grants;
 use super::lifecycle::check_owner;
 use super::update::annotate_app;
 
@@ -41,7 +42,8 @@ pub async fn allow(ctx: &Context, allowed: bool) -> Outcome<Option<Effect>> {
     };
     let found = ask(format!("read namespace {space}"), unless(403, namespaces.get(space))).await?.ok_or_else(denied)?;
     check_owner(ctx, &found)?;
-    let labels = Patch::Merge(json!({"metadata": {"labels": {ENFORCE: level(allowed), WARN: level(allowed)}}}));
+    let levels = json!({ENFORCE: level(allowed), WARN: level(allowed)});
+    let labels = Patch::Merge(json!({"metadata": grants::patch(&found, &app, levels)}));
     let labelled = unless(403, namespaces.patch(space, &params, &labels));
     ask(format!("label namespace {space}"), labelled).await?.ok_or_else(denied)?;
     let status = app.status.unwrap_or_default();

@@ -111,7 +111,15 @@ async fn root_waits_for_consent_and_ends_with_it(cluster: Arc<Cluster>) -> Resul
         Err(error) if format!("{error:#}").contains("violates PodSecurity") => Ok(()),
         other => anyhow::bail!("{other:?}"),
     };
-    bko_testkit::eventually("a pod with root is refused", refused).await
+    bko_testkit::eventually("a pod with root is refused", refused).await?;
+
+    allow(&[]).await?;
+    project.live(4).await?;
+    project.delete("App", "consent").await?;
+    // An App is known by the second of its creation.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    project.put("App", "consent", json!({"spec": {"image": nginx}})).await?;
+    project.reaches("RootImage").await.map(drop)
 }
 
 async fn a_volume_in_the_home_of_a_replaced_root_stops_the_deploy(cluster: Arc<Cluster>) -> Result<()> {

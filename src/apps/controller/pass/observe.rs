@@ -173,8 +173,12 @@ impl Pass<'_> {
                 }
             }
             Question::Rehearsals => answers.rehearsals = Some(self.get(API_VERSION, "rehearsals").await?.items()?),
-            Question::Root => answers.root = Some(root::offer(&context.requests, &self.key.namespace).await?),
-            Question::Ports => answers.ports = Some(public_ports::offer(&context.requests, &context.edge).await?),
+            Question::Root => {
+                answers.root = Some(root::offer(&context.requests, &self.key.namespace, &observed.app).await?)
+            }
+            Question::Ports => {
+                answers.ports = Some(public_ports::offer(&context.requests, &context.edge, &observed.app).await?)
+            }
             #[expect(clippy::disallowed_methods, reason = "a generated secret must not follow from anything stored")]
             Question::Random => {
                 let mut bytes = [0; 32];

@@ -73,7 +73,9 @@ impl Preview {
         let quota = own_quota.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| config.quota.clone());
         let mut objects = project::objects(&self.name, &Config { quota, ..config.clone() });
         // An administrator has allowed root to the code of the project, and not to that of strangers.
-        let has_root = !self.from_fork && root::Offer::new(&home.labels.clone().unwrap_or_default(), "", false).allowed;
+        let has_root = !self.from_fork
+            && root::Offer::new(&home.labels.clone().unwrap_or_default(), "", false).allowed
+            && crate::grants::are_for(home, parent);
         for object in objects.iter_mut().filter(|object| Live(object).is("Namespace")) {
             let origin = Origin::new(parent, self.number, self.from_fork);
             let mut metadata = Live(object).decode_metadata().unwrap_or_default();

@@ -7,6 +7,7 @@ use bko_apps_addons_core::dump::{SEED_SECRET, listing};
 use bko_apps_core::api::{LogDrain, Volume, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::credentials::{Login, SECRET as CREDENTIALS};
+use bko_apps_core::grants::GRANTED_TO;
 use bko_apps_core::{project, public_ports, root};
 use bko_workload::fields::MetadataExt as _;
 use futures::future::join_all;
@@ -15,12 +16,12 @@ use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::ResourceExt as _;
 use kube::api::{Api, DeleteParams, ListParams, ObjectMeta};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::parts::Found;
 use super::patch_namespace;
 use crate::ops::context::{Context, Kind, Outcome, ask, unless, unless_unknown};
-use crate::ops::{addons, cache, credentials};
+use crate::ops::{addons, cache, credentials, grants};
 
 /// All that the namespace shows without its App. It reads four things at a time, since each request that is under way
 /// needs a connection of its own.
@@ -75,13 +76,9 @@ pub(super) async fn end(ctx: &Context, namespace: &Namespace) -> Outcome {
     for name in names(list::<Secret>(ctx).await?.iter().filter(ends)) {
         delete::<Secret>(ctx, &name).await?;
     }
-    let grants = Vec::from_iter(namespace.labels().keys().filter(|key| public_ports::is_label(key)));
-    if !grants.is_empty() {
-        let labels = Value::from_iter(grants.into_iter().map(|key| (key.clone(), Value::Null)));
-        patch_namespace(ctx, json!({"labels": labels})).await?;
-    }
-    if may_be_root(namespace) {
-        patch_namespace(ctx, json!({"labels": {root::ENFORCE: "restricted", root::WARN: "restricted"}})).await?;
+    let labels = grants::withdrawal(namespace);
+    if !labels.is_empty() || namespace.annotations().contains_key(GRANTED_TO) {
+        patch_namespace(ctx, json!({"labels": labels, "annotations": {GRANTED_TO: null}})).await?;
     }
     Ok(())
 }

@@ -13,8 +13,6 @@ use serde::{Deserialize, Serialize};
 
 /// On a namespace without an App: the [`Record`] in JSON.
 pub(super) const DESTROYED: &str = "shpyrd.io/destroyed";
-/// On a namespace that has had an App. It tells an App that kubectl deleted from a `create` that was interrupted.
-pub(super) const HAD_APP: &str = "shpyrd.io/had-app";
 
 /// How an app was when it was destroyed, and who did that.
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -26,6 +26,7 @@ mod pem;
 mod platform;
 mod provided;
 mod record;
+mod replacement;
 mod store;
 mod term;
 

@@ -26,9 +26,9 @@ use crate::index::{Ask, Index};
 use crate::metrics::Metrics;
 use crate::pair::Pair;
 use crate::platform::Platform;
-use crate::provided;
 use crate::record::{Held, Note, Offer, Record};
 use crate::store::{self, FINGERPRINT, Store};
+use crate::{provided, replacement};
 
 /// Timers stand still while a machine sleeps, and the validity of certificates does not.
 const LONGEST_REST: Duration = Duration::from_secs(3600);
@@ -71,12 +71,17 @@ impl Context {
         let data = stored.as_ref().and_then(|stored| stored.data.as_ref());
         let record = Record::read(data, self.basis(ask));
         let mut held = secret.as_ref().and_then(|secret| store::held(secret, host));
-        // A source that cannot be read must not delay the withdrawal of a certificate.
         let (mut offer, mut outcome) = match self.offer(ask, held.as_ref(), &record).await {
             Ok(offer) => (offer, Ok(())),
             Err(error) => (Offer::trying(), Err(error)),
         };
-        let must_go = self.screen(ask, held.as_ref(), &mut offer).await?;
+        let covered = self.screen(ask, held.as_ref(), &mut offer).await?;
+        let is_replaced = self.replace(ask, (held.as_ref(), covered.as_deref()), &record, &mut offer).await?;
+        // While its source is still trying, a successor may come.
+        let must_go = covered.is_some() && !is_replaced && matches!(offer.note, Note::Failed(_));
+        if ask.request.source != CertificateSource::Acme && !is_replaced {
+            self.acme.forget(name);
+        }
         let new = offer.pair.take().map(|pair| self.to_hold(pair, &offer.origin, held.as_ref()));
         let (has_delivered, mut is_met) = (new.is_some() || offer.note == Note::Fine, false);
         if let Some(wanted) = new.or_else(|| held.clone().filter(|_| !must_go)) {
@@ -91,7 +96,7 @@ impl Context {
         }
         let record = record.next(host, held.map(|held| held.pair.not_after), &offer.note);
         self.tell(ask, stored.as_ref(), &record.answering(&ask.request.source, is_met, data)).await?;
-        if ask.request.source != CertificateSource::CertManager {
+        if ask.request.source != CertificateSource::CertManager && !is_replaced {
             self.release_from_cert_manager(name).await?;
         }
         let rest = offer.until.map(|until| elapsed::between(self.clock.now(), until));
@@ -104,9 +109,6 @@ impl Context {
 
     async fn offer(&self, ask: &Ask, held: Option<&Held>, record: &Record) -> Result<Offer, Error> {
         let (request, now) = (&ask.request, self.clock.now());
-        if request.source != CertificateSource::Acme {
-            self.acme.forget(&request.name);
-        }
         match &request.source {
             CertificateSource::Platform => Ok(self.platform.offer(&request.host, held, now)),
             CertificateSource::Acme => Ok(self.acme.offer(request, held, record)),
@@ -117,23 +119,43 @@ impl Context {
         }
     }
 
-    /// Takes out of the offer a pair that covers foreign hosts. Returns whether the held one does, and has no successor.
-    async fn screen(&self, ask: &Ask, held: Option<&Held>, offer: &mut Offer) -> Result<bool, Error> {
+    /// Takes out of the offer a pair that covers foreign hosts. Returns such a host of the held one, if it has no
+    /// successor.
+    async fn screen(&self, ask: &Ask, held: Option<&Held>, offer: &mut Offer) -> Result<Option<String>, Error> {
         // First, so that a host that comes during the look causes another pass.
         let pairs = offer.pair.iter().chain(held.map(|held| &held.pair));
         let names: Vec<_> = pairs.flat_map(|pair| pair.names.clone()).collect();
         lock(&self.index).hold(&ask.request.name, &names);
         if let Some(pair) = &offer.pair {
-            let Some(host) = self.foreign_host(ask, pair).await? else { return Ok(false) };
+            let Some(host) = self.foreign_host(ask, pair).await? else { return Ok(None) };
             let what =
                 format!("the certificate also covers {host:?}, which belongs to the platform or to another project");
             let hint = "use a certificate without that name, or give the same one to that host";
             (offer.pair, offer.note) = (None, Note::Failed(Failure::new(Reason::ForeignHost, what, hint)));
         }
         match held {
-            Some(held) => Ok(self.foreign_host(ask, &held.pair).await?.is_some()),
-            None => Ok(false),
+            Some(held) => self.foreign_host(ask, &held.pair).await,
+            None => Ok(None),
         }
+    }
+
+    /// Lets the installation's issuer stand in for a refused certificate, so that a host that has one is not left
+    /// without. Returns whether it does. An earlier certificate of the user that covers no foreign host needs no
+    /// replacement.
+    async fn replace(
+        &self,
+        ask: &Ask,
+        (held, covered): (Option<&Held>, Option<&str>),
+        record: &Record,
+        offer: &mut Offer,
+    ) -> Result<bool, Error> {
+        let (Some(held), Note::Failed(refusal)) = (held, &offer.note) else { return Ok(false) };
+        let is_needed = covered.is_some() || (refusal.reason == Reason::ForeignHost && held.origin != provided::ORIGIN);
+        if !is_needed || !matches!(ask.request.source, CertificateSource::Secret { .. }) {
+            return Ok(false);
+        }
+        *offer = replacement::offer(self, ask, (held, covered), refusal.clone(), record).await?;
+        Ok(true)
     }
 
     /// A host of others for which Traefik might serve this pair, though they have not chosen it.

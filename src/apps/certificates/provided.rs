@@ -13,6 +13,8 @@ use crate::pair::check;
 use crate::record::Offer;
 use crate::store::{self, CERTIFICATE, KEY, Store};
 
+/// The origin of what a user's Secret offers.
+pub(crate) const ORIGIN: &str = "secret";
 /// Nobody watches the controller's namespace.
 const POLL: SignedDuration = SignedDuration::from_secs(5);
 /// A project's Secret changes its request. The rights to read it do not.
@@ -38,7 +40,7 @@ pub(crate) async fn offer(store: &Store, ask: &Ask, name: &str, now: Timestamp) 
     let mut offer = match secret(store, ask).await? {
         Some(secret) => {
             match check(store::entry(&secret, CERTIFICATE), store::entry(&secret, KEY), &ask.request.host, now) {
-                Ok(pair) => Offer::copy(pair, "secret", &format!("put a renewed one into the Secret {name:?}"), now),
+                Ok(pair) => Offer::copy(pair, ORIGIN, &format!("put a renewed one into the Secret {name:?}"), now),
                 Err(failure) => failure.in_secret(name).into(),
             }
         }

@@ -139,10 +139,14 @@ async fn a_certificate_covers_no_host_of_others(cluster: Arc<Cluster>) -> Result
     world.ask(Some(A), &[(HOST, "secret/own"), ("www.shop.example", "platform")]).await?;
     world.start(SignedDuration::ZERO).await;
     world.serves(HOST, |served| *served == shared).await?;
+    let uid = world.get("Secret", &name(HOST)).await?["metadata"]["uid"].take();
 
     world.ask(Some(B), &[(theirs, "platform")]).await?;
-    let record = world.record(HOST, json!({"state": "failed", "reason": "ForeignHost"})).await?;
-    ensure!(text(&record["message"]).contains(theirs) && world.get("Secret", &name(HOST)).await.is_err(), "{record}");
+    // The installation's issuer stands in, and the Secret is never deleted.
+    let record = world.record(HOST, json!({"state": "ready", "reason": "ForeignHost"})).await?;
+    world.serves(HOST, |served| *served != shared).await?;
+    ensure!(text(&record["message"]).contains(theirs), "{record}");
+    ensure!(world.get("Secret", &name(HOST)).await?["metadata"]["uid"] == uid, "the host was without a certificate");
 
     // The other project chooses the same certificate, and both renew it, one after the other.
     world.ask(Some(A), &[(HOST, "secret/own")]).await?;

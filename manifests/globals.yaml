@@ -100,7 +100,7 @@ values:
     type: map
     format: mirrors
     default: {}
-    description: Mirrors that daemons ask first, by registry, such as docker.io to [mirror.example.com]
+    description: Mirrors that builds and deploys ask first, by registry, such as docker.io to [mirror.example.com]
   registries.http:
     type: list
     items: string

@@ -26,7 +26,7 @@ use futures::future::BoxFuture;
 
 use crate::environment::{DnsAnswer, Environment, Lookup};
 use crate::guarded::GuardedClients;
-use crate::{forge, git, images, pull_requests, traefik};
+use crate::{forge, git, images, mirrors, pull_requests, traefik};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -45,6 +45,25 @@ impl Loaded {
     fn registries_for(&self, reference: &str) -> &bko_registry::Client {
         if is_of_operator(&self.settings.config, reference) { &self.registries } else { &self.guarded_registries }
     }
+
+    /// Describes an image as the first of its mirrors that has it does, or else as its own registry does.
+    async fn look_up(
+        &self,
+        reference: &str,
+        user: Option<&str>,
+        credentials: &[String],
+        nodes: &[String],
+    ) -> Result<(Image, serde_json::Value), Unavailable> {
+        let named: Reference = reference.parse().map_err(|error| Unavailable::Missing(format!("{error}")))?;
+        for mirror in mirrors::of(&self.settings.config, &named) {
+            let pinned = if mirror.serves_nodes { &mirror.reference.repository } else { &named.repository };
+            match images::look_up(&self.registries, &mirror.reference, pinned, user, credentials, nodes).await {
+                Ok(found) => return Ok(found),
+                Err(why) => tracing::debug!(image = %mirror.reference, ?why, "a mirror does not serve the image"),
+            }
+        }
+        images::look_up(self.registries_for(reference), &named, &named.repository, user, credentials, nodes).await
+    }
 }
 
 /// Whether the installation's own values name the registry of this image. Such a registry may be private, and so may
@@ -53,6 +72,7 @@ pub(crate) fn is_of_operator(config: &Config, reference: &str) -> bool {
     let host = |image: &str| Some(image.parse::<Reference>().ok()?.repository.host().to_owned());
     let prefixes =
         [REGISTRY, &config.external_registry].into_iter().chain(config.http_registries.iter().map(String::as_str));
+    let prefixes = prefixes.chain(config.mirrors.values().flatten().map(String::as_str));
     let images = prefixes.map(|prefix| format!("{prefix}/any")).chain([config.image.clone(), config.builder.clone()]);
     let images = images.chain(config.private_images.iter().cloned());
     let wanted = host(reference);
@@ -145,7 +165,7 @@ impl Environment for Files {
 
     fn image<'a>(&'a self, reference: &'a str, credentials: &'a [String], nodes: &'a [String]) -> Lookup<'a, Image> {
         Box::pin(async move {
-            let found = images::look_up(self.loaded().registries_for(reference), reference, credentials, nodes).await;
+            let found = self.loaded().look_up(reference, None, credentials, nodes).await;
             found.map(|(image, _)| image)
         })
     }
@@ -153,15 +173,14 @@ impl Environment for Files {
     fn queried_image<'a>(&'a self, query: &'a ImageQuery, nodes: &'a [String]) -> Lookup<'a, Image> {
         Box::pin(async move {
             let (loaded, ImageQuery { reference, user, credentials }) = (self.loaded(), query);
-            let registries = loaded.registries_for(reference);
-            let found = images::look_up_as(registries, reference, user.as_deref(), credentials, nodes).await;
+            let found = loaded.look_up(reference, user.as_deref(), credentials, nodes).await;
             found.map(|(image, _)| image)
         })
     }
 
     fn label<'a>(&'a self, reference: &'a str, credentials: &'a [String], name: &'a str) -> Lookup<'a, Option<String>> {
         Box::pin(async move {
-            let found = images::look_up(self.loaded().registries_for(reference), reference, credentials, &[]).await;
+            let found = self.loaded().look_up(reference, None, credentials, &[]).await;
             found.map(|(_, config)| RunConfig::of(&config).label(name).map(str::to_owned))
         })
     }

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bko_apps_core::api::Image;
-use bko_apps_core::config::REGISTRY;
 use bko_apps_core::image;
 use bko_apps_core::reconcile::Unavailable;
 use bko_base::json;
-use bko_registry::{Class, Client, Credentials, Error, Reference};
+use bko_registry::{Class, Client, Credentials, Error, Reference, Repository};
 use serde_json::Value;
 
 use crate::layers;
@@ -19,37 +18,28 @@ const LARGEST_SETTINGS: usize = 16 << 10;
 /// An index names any number of platforms, and they go into a status.
 const MOST_ARCHITECTURES: usize = 32;
 
-/// Pins a reference. Of an index, the image for the first of `nodes` that it has is described.
-/// The image's configuration is returned with it.
+/// Reads the image at `reference`, and pins its digest in the repository `pinned`. Of an index, the image for the first
+/// of `nodes` that it has is described, as if its `USER` were `user`. The image's configuration is returned with it.
 pub(crate) async fn look_up(
     registries: &Client,
-    reference: &str,
-    configurations: &[String],
-    nodes: &[String],
-) -> Result<(Image, Value), Unavailable> {
-    look_up_as(registries, reference, None, configurations, nodes).await
-}
-
-/// The same, as if the image's `USER` were `user`.
-pub(crate) async fn look_up_as(
-    registries: &Client,
-    reference: &str,
+    reference: &Reference,
+    pinned: &Repository,
     user: Option<&str>,
     configurations: &[String],
     nodes: &[String],
 ) -> Result<(Image, Value), Unavailable> {
-    let reference: Reference = reference.parse().map_err(|error| Unavailable::Missing(format!("{error}")))?;
     let mut credentials = configurations.iter().filter_map(|text| Credentials::from_pull_secret(text.as_bytes()));
     let credentials = credentials.find(|credentials| credentials.covers(&reference.repository));
     let client = registries.with_credentials(credentials.unwrap_or_default());
     let host = reference.repository.host();
-    let late = |_| unanswered(host, &format!("the registry \"{host}\" did not respond in time"));
-    tokio::time::timeout(TIMEOUT, read(&client, &reference, user, nodes)).await.map_err(late)?
+    let late = |_| Unavailable::Away(format!("the registry \"{host}\" did not respond in time"));
+    tokio::time::timeout(TIMEOUT, read(&client, reference, pinned, user, nodes)).await.map_err(late)?
 }
 
 async fn read(
     client: &Client,
     reference: &Reference,
+    pinned: &Repository,
     user: Option<&str>,
     nodes: &[String],
 ) -> Result<(Image, Value), Unavailable> {
@@ -78,7 +68,7 @@ async fn read(
     if architectures.is_empty() {
         architectures.push(architecture(&config).ok_or_else(|| unusable("is not a Linux image"))?);
     }
-    let pinned = repository.at(&named.descriptor.digest).to_string();
+    let pinned = pinned.at(&named.descriptor.digest).to_string();
     let mut image = image::describe(pinned, &config, used(architectures, nodes));
     if json::to_value(&image.config).to_string().len() > LARGEST_SETTINGS {
         return Err(unusable("has an ENTRYPOINT, CMD and HEALTHCHECK of more than 16 KiB: move them into a script"));
@@ -105,12 +95,6 @@ fn architecture(platform: &Value) -> Option<String> {
     platform["architecture"].as_str().filter(is_name).filter(|_| platform["os"] == "linux").map(str::to_owned)
 }
 
-/// Builds ask the mirrors first, so a user may expect the same of an image that is deployed by its name.
-fn unanswered(host: &str, why: &str) -> Unavailable {
-    let advice = "to use a mirror, put it into the image's name, because registries.mirrors does not apply here";
-    Unavailable::Away(if host == REGISTRY { why.to_owned() } else { format!("{why}; {advice}") })
-}
-
 pub(crate) fn classify(error: Error) -> Unavailable {
     if matches!(error.status(), Some(401 | 403)) {
         let cure = "store one on the Deploy page or with `bko-install app credentials set registry HOST`";
@@ -121,9 +105,7 @@ pub(crate) fn classify(error: Error) -> Unavailable {
             _ => "check its certificate, and add a private CA to the value registries.caBundle".to_owned(),
         };
         Unavailable::Away(format!("{error}; ask an administrator to {advice}; the nodes must allow it too"))
-    } else if let Error::Unreachable { host, .. } = &error {
-        unanswered(host, &error.to_string())
-    } else if error.class() == Class::Passing {
+    } else if matches!(error, Error::Unreachable { .. }) || error.class() == Class::Passing {
         Unavailable::Away(error.to_string())
     } else {
         Unavailable::Missing(error.to_string())
@@ -146,14 +128,6 @@ mod tests {
         assert!(plain.contains("add \"a.test:5000\" to the value registries.http"), "{plain}");
         let private = message(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer));
         assert!(private.contains("registries.caBundle") && !private.contains("registries.http"), "{private}");
-    }
-
-    #[test]
-    fn an_unreachable_registry_says_how_to_use_a_mirror() {
-        let message = |host: &str| retried(Error::Unreachable { host: host.into(), why: "no route".into() });
-        let public = message("registry-1.docker.io");
-        assert!(public.contains("no route; to use a mirror, put it into the image's name"), "{public}");
-        assert!(message(REGISTRY).ends_with("no route"));
     }
 
     #[test]

@@ -35,6 +35,7 @@ mod hosts;
 mod images;
 mod layers;
 mod metrics;
+mod mirrors;
 mod notices;
 mod notifications;
 mod parting;

@@ -8,11 +8,12 @@ use std::time::Duration;
 use anyhow::Result;
 use bko_apps_core::config::Config;
 use bko_forge::Guard;
-use bko_registry::{Client, Credentials, Reference, Settings};
+use bko_registry::{Client, Credentials, Digest, Error, Reference, Settings};
 use bko_runtime::http_client::{self, USER_AGENT};
 
 use crate::files::is_of_operator;
 use crate::guarded::GuardedClients;
+use crate::mirrors;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -38,6 +39,19 @@ impl Registries {
         let open = Client::new(settings, Credentials::default())?;
         let guarded = open.with_connector(Arc::new(GuardedClients::new(guard, builder)));
         Ok(Self { config, open, guarded })
+    }
+
+    /// The digest that a deploy of this image would get: that of the first mirror that has it, or else its registry's.
+    ///
+    /// # Errors
+    /// No mirror has it, and this is the answer of its registry.
+    pub async fn resolve(&self, image: &Reference, logins: &[Vec<u8>]) -> Result<Digest, Error> {
+        for mirror in mirrors::of(&self.config, image) {
+            if let Ok(digest) = self.client(&mirror.reference, logins).resolve(&mirror.reference).await {
+                return Ok(digest);
+            }
+        }
+        self.client(image, logins).resolve(image).await
     }
 
     /// The client for an image. It uses the first of the Docker configurations in `logins` that covers the image.

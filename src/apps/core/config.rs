@@ -54,6 +54,9 @@ pub struct Config {
     pub external_registry: String,
     /// Registries that are spoken to without TLS.
     pub http_registries: Vec<String>,
+    /// For a registry, the `HOST[/PREFIX]` of the mirrors that are asked first.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub mirrors: BTreeMap<String, Vec<String>>,
     /// Authorities of registries in PEM, beside the public ones and the platform's.
     pub ca_bundle: String,
     /// The builder of `buildpacks` for apps that name none; empty for none.
@@ -268,6 +271,7 @@ impl Default for Config {
             farm_namespaces: Vec::new(),
             external_registry: String::new(),
             http_registries: Vec::new(),
+            mirrors: BTreeMap::new(),
             ca_bundle: String::new(),
             builder: crate::default_images::DEFAULT_IMAGES.builder.clone(),
             max_builds: 8,

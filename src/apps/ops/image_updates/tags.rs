@@ -93,8 +93,7 @@ async fn ask(registries: &Registries, logins: &[Vec<u8>], state: ImageState) -> 
 
 async fn resolve(registries: &Registries, logins: &[Vec<u8>], image: &str) -> Result<String, String> {
     let reference = image.parse::<Reference>().map_err(|error| error.to_string())?;
-    let client = registries.client(&reference, logins);
-    let answer = tokio::time::timeout(TIMEOUT, client.resolve(&reference)).await;
+    let answer = tokio::time::timeout(TIMEOUT, registries.resolve(&reference, logins)).await;
     let answer = answer.map_err(|_| format!("the registry did not respond within {} s", TIMEOUT.as_secs()))?;
     answer.map(|digest| digest.to_string()).map_err(|error| error.to_string())
 }

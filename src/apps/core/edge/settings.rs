@@ -16,6 +16,9 @@ pub struct Edge {
     pub verify_domains: bool,
     /// The DNS servers that are asked about hosts, each an address with or without a port; empty for the pod's.
     pub resolvers: Vec<String>,
+    /// The addresses and networks of proxies whose `X-Forwarded-For` the edge passes on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub trusted_proxies: Vec<String>,
     /// Whether the console has a database, without which nobody can sign in.
     pub sign_in: bool,
     /// Who signs the certificate of a host that names nobody.
@@ -89,6 +92,7 @@ impl Default for Edge {
             https_port: 443,
             verify_domains: true,
             resolvers: Vec::new(),
+            trusted_proxies: Vec::new(),
             sign_in: true,
             issuer: Issuer::Platform,
             wildcard: true,

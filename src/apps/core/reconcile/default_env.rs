@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bko_base::json;
+use bko_base::network::{self, ranges};
 
 use super::context::{Pass, hash};
 use super::environment::Environment;
@@ -18,7 +19,6 @@ use crate::validate::config_vars::{Part, parts};
 /// half as much, but here an instance that outgrows its memory is killed, and does not swap.
 const WEB_MEMORY: i128 = 512;
 /// Without it, gunicorn and uvicorn ignore `X-Forwarded-Proto`, so an app writes `http://` links or redirects for ever.
-/// Its value is `*` and not the pods' network, because only their recent versions accept a network.
 const FORWARDED_ALLOW_IPS: &str = "FORWARDED_ALLOW_IPS";
 
 type Values = BTreeMap<String, String>;
@@ -54,8 +54,8 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
         processes.extend(all.map(|(name, process)| (name.to_owned(), of_dyno(name, process, web_memory))));
         shared = of_app(pass, spec);
     }
-    if trusts_every_proxy(pass, spec) {
-        shared.insert(FORWARDED_ALLOW_IPS.into(), "*".into());
+    if trusts_proxies(pass, spec) {
+        shared.insert(FORWARDED_ALLOW_IPS.into(), proxies(pass));
     }
     let is_unset = |name: &str| own.get(name).is_none() && !from.contains_key(name);
     for values in processes.values_mut() {
@@ -76,11 +76,25 @@ pub(super) fn resolve_in(pass: &Pass<'_>, spec: &ReleaseSpec, own: &Environment)
 
 /// Whether the release gets the default of `FORWARDED_ALLOW_IPS`. An image that has run only without it goes on so,
 /// because a description that an earlier version stored does not say whether the image sets the variable itself.
-fn trusts_every_proxy(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
+fn trusts_proxies(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
     let earlier = || pass.releases.iter().filter(|release| release.spec.has_images_of(spec));
     let has_had_it = earlier().any(|release| release.spec.default_env.shared.contains_key(FORWARDED_ALLOW_IPS));
     let sets_its_own = spec.app_image().config.as_ref().is_some_and(|config| config.sets_forwarded_allow_ips);
     !sets_its_own && (has_had_it || earlier().next().is_none())
+}
+
+/// The value of `FORWARDED_ALLOW_IPS`. With `*`, uvicorn takes the first address of `X-Forwarded-For`, which a visitor
+/// can choose if the edge passes on a proxy's header. Otherwise `*` is safe, and older servers accept no network.
+fn proxies(pass: &Pass<'_>) -> String {
+    let trusted = &pass.config.edge.trusted_proxies;
+    if trusted.is_empty() || pass.config.routing.mode != RoutingMode::Edge {
+        return "*".into();
+    }
+    // The edge's pods have private addresses, or those that the installation lists as closed. gunicorn refuses host
+    // bits.
+    let listed = trusted.iter().chain(&pass.config.closed_networks);
+    let listed = listed.map(|text| network::cidr(text).map_or_else(|| text.clone(), |net| net.trunc().to_string()));
+    Vec::from_iter(ranges::PRIVATE.iter().map(ToString::to_string).chain(listed)).join(",")
 }
 
 /// Heroku's dyno metadata, and what its buildpacks give every process.
@@ -95,7 +109,7 @@ fn of_app(pass: &Pass<'_>, spec: &ReleaseSpec) -> Values {
         ("HEROKU_BUILD_COMMIT", spec.revision.clone()),
         ("HEROKU_SLUG_COMMIT", spec.revision.clone()),
         ("WEB_MEMORY", Some(WEB_MEMORY.to_string())),
-        (FORWARDED_ALLOW_IPS, Some("*".to_owned())),
+        (FORWARDED_ALLOW_IPS, Some(proxies(pass))),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }

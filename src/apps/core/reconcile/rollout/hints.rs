@@ -136,6 +136,9 @@ pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
         "the image is missing the program's interpreter or C library, or the script has Windows line endings".into()
     } else if let Some(hint) = not_launched.map(|(_, hint)| hint).or_else(|| of_missing_capability(pod, &tail)) {
         hint
+    } else if tail.contains("/8' does not appear to be an ipv4 or ipv6 address") {
+        "gunicorn before 24.1 accepts no network in FORWARDED_ALLOW_IPS: upgrade it, or set that config var yourself"
+            .into()
     } else if code == Some(127) {
         not_found(name)
     } else if code == Some(126) {

@@ -276,6 +276,19 @@ fn an_app_trusts_forwarded_headers_unless_it_or_its_image_names_the_proxies() {
 }
 
 #[test]
+fn behind_a_proxy_the_next_release_trusts_only_that_and_the_cluster() {
+    for spec in [json!({}), json!({"compatibility": "heroku"})] {
+        let mut world = World::running(spec);
+        world.settings.config.edge.trusted_proxies = vec!["203.0.113.9/24".into(), "2001:db8::1".into()];
+        world.run();
+        assert_eq!((world.outcome().1, world.given("web", ["FORWARDED_ALLOW_IPS"])), (1, ["*".to_owned()]));
+        world.request_at(annotation::RESTARTED_AT, "1");
+        let [given] = world.given("web", ["FORWARDED_ALLOW_IPS"]);
+        assert!(given.starts_with("10.0.0.0/8,") && given.ends_with(",203.0.113.0/24,2001:db8::1"), "{given}");
+    }
+}
+
+#[test]
 fn a_release_that_was_stored_without_default_variables_is_not_replaced() {
     let mut world = World::running(json!({}));
     let mut stored = json!(world.observed.releases[0]);

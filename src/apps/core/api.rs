@@ -121,8 +121,8 @@ pub mod annotation {
     pub const BOUND_AT: &str = "shpyrd.io/bound-at";
     /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
     /// Before the `@`, each `,OLD=NEW` puts another database in the place of one. With `+images` right after the
-    /// release, processes that write to a volume return to their older images too. If a config var has changed since that
-    /// release, `+keep-config` or `+restore-config` must follow it.
+    /// release, processes that write to a volume return to their older images too. If a config var has changed since
+    /// that release, `+keep-config` or `+restore-config` must follow it.
     pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";
     /// On an App: `{"PROCESS": {"image": "as written", "digest": "sha256:…"}}`. Each new value releases these digests.
     /// An entry whose `image` is not that of its process is ignored.

@@ -1,4 +1,5 @@
-//! What a rollback asks for, and which changes of config vars it would undo. Values go in, and only names are shown. Pure.
+//! What a rollback asks for, and which changes of config vars it would undo. Values go in, and only names are shown.
+//! Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
@@ -33,7 +34,8 @@ pub struct Options {
     pub images: bool,
     /// Without it, a rollback that would undo a change of a config var is refused.
     pub config: Option<ConfigChoice>,
-    /// The version of the config vars that may be replaced. A rollback can wait for long, and must not undo a later one.
+    /// The version of the config vars that may be replaced. A rollback can wait for long, and must not undo a later
+    /// one.
     pub config_version: Option<String>,
 }
 

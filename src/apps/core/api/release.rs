@@ -160,7 +160,8 @@ pub struct ReleaseStatus {
     /// What to change or to type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// To what databases and volumes can return. They are written just before the release command or a new image starts.
+    /// To what databases and volumes can return. They are written just before the release command or a new image
+    /// starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restore_points: Vec<RestorePoint>,
 }

@@ -89,7 +89,8 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     }))
 }
 
-/// While the App's settings are refused, a changed config var is released without them, since it may replace a leaked key.
+/// While the App's settings are refused, a changed config var is released without them, since it may replace a leaked
+/// key.
 fn with_config_alone(pass: &mut Pass<'_>, refusal: Problem) -> Step<State> {
     let (config, refusal) = (environment::config_vars(pass), State::from(refusal));
     let changed = environment::keyed(pass, &json::to_value(&config));

@@ -25,7 +25,8 @@ pub(super) fn at_risk<'a>(pass: &Pass<'a>, release: &Release) -> Option<BTreeSet
     if !can_back_up || is_exempt {
         return None;
     }
-    let volumes = BTreeSet::from_iter(live.processes.values().flat_map(written));
+    let is_kept = |name: &&str| new.processes.values().flat_map(written).any(|other| other == *name);
+    let volumes = BTreeSet::from_iter(live.processes.values().flat_map(written).filter(is_kept));
     let has_database = new.bindings.iter().any(|one| one.addon_kind().is_some_and(|kind| kind.is_database()));
     let has_data = |process: &Process| has_database || written(process).any(|name| volumes.contains(name));
     let is_due = new.processes.iter().any(|(name, process)| has_data(process) && is_new(live, new, name));

@@ -14,8 +14,9 @@ const MESSAGE: &str = "before the update";
 pub(super) async fn story(app: Stack<'_>) -> Result<()> {
     app.stage("a broker with a message", deploy(app)).await?;
     app.stage("a deploy ignores a moved tag", a_deploy_keeps_the_digest(app)).await?;
-    app.stage("an update fails, and image and data return", fails_and_returns(app)).await?;
+    app.stage("an update fails, and image and data return", fails_and_returns(app, "update", "mosquitto")).await?;
     app.stage("an update succeeds", succeeds(app)).await?;
+    app.stage("another tag fails, and image and data return", another_tag(app)).await?;
     app.destroy().await
 }
 
@@ -51,8 +52,19 @@ async fn a_deploy_keeps_the_digest(app: Stack<'_>) -> Result<()> {
     runs(app, "mosquitto").await
 }
 
-async fn fails_and_returns(app: Stack<'_>) -> Result<()> {
-    let printed = app.app(1, "update").await?;
+async fn another_tag(app: Stack<'_>) -> Result<()> {
+    const OTHER: &str = "eclipse-mosquitto:broken";
+    stack::push(app.world, "mosquitto-broken", OTHER).await?;
+    // The earlier rollback has asked for the name of its copy in the file.
+    let spec = app.world.app(app.name).await?["spec"].take();
+    let copy = spec["volumes"].as_object().and_then(|all| all.keys().next()).context("it has no volume")?;
+    app.world.sh(app.name, &format!(r"sed -i 's/{IMAGE}/{OTHER}/; s/\bmessages\b/{copy}/' shpyrd.yaml")).await?;
+    fails_and_returns(app, "deploy", "mosquitto-newer").await
+}
+
+/// `verb` releases the image that damages the data, and the image of the archive `before` returns.
+async fn fails_and_returns(app: Stack<'_>, verb: &str, before: &str) -> Result<()> {
+    let printed = app.app(1, verb).await?;
     eprintln!("{printed}");
     let logs = format!("kubectl -n {} logs --selector shpyrd.io/process={}", app.namespace(), process(app).await?);
     let has_damaged = async || mentions(&app.world.sh("", &logs).await?, &["the conversion has failed"]);
@@ -62,7 +74,7 @@ async fn fails_and_returns(app: Stack<'_>) -> Result<()> {
     let undo = printed.split('`').find_map(|part| part.strip_prefix("bko-install app rollback --data-before"));
     let undo = undo.context("the update does not say how to undo it")?;
     eprintln!("{}", app.app(0, &format!("rollback --data-before {undo}")).await?);
-    runs(app, "mosquitto").await
+    runs(app, before).await
 }
 
 async fn succeeds(app: Stack<'_>) -> Result<()> {

@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::{Code, Failure, Notice, Notify, usage};
 use crate::package::layout::{self, Layout};
-use crate::package::source::{IGNORE, Source};
+use crate::package::source::{IGNORE, Source, git_ignored};
 
 /// What enters a package beside its files.
 #[derive(Clone, Debug, Default)]
@@ -108,9 +108,7 @@ impl Options {
             contents.transform.metadata.version.clone_from(&self.package_version);
         }
         let stamp = self.stamp(folder, &source).map_err(|error| Failure::new(Code::Usage, error))?;
-        if let Some(warning) = warning_of_ignored(folder, &source) {
-            notify(Notice::Warning(warning));
-        }
+        refuse_ignored(folder, &source)?;
         let mut draft = Draft { image: None, source, contents, stamp, standard_types: self.standard_types };
         if let Some(template) = self.image.as_ref().or(image.as_ref()) {
             let filled = manifest::image::fill(template, draft.version(), registry);
@@ -185,23 +183,20 @@ fn ensure_tracked(folder: &Path, source: &Source) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Names the packed files that Git ignores. They may be secrets, but also build output that the package needs.
-fn warning_of_ignored(folder: &Path, source: &Source) -> Option<String> {
+/// What Git ignores may be a secret, but also build output that the package needs, so the author must say which.
+fn refuse_ignored(folder: &Path, source: &Source) -> Result<(), Failure> {
     const NAMED: usize = 10;
-    // The folder may come from somebody else, and Git would run the monitor that it configures.
-    let list = ["-c", "core.fsmonitor=false", "ls-files", "-z", "--others", "--ignored", "--exclude-standard"];
-    let listed = git(folder, &list).ok()?;
-    let ignored: BTreeSet<&str> = listed.split('\0').collect();
-    let packed: BTreeSet<&str> = source.packed().filter(|path| ignored.contains(path)).collect();
-    // A package that is generated as a whole has nothing to single out.
-    if packed.is_empty() || packed.contains(manifest::ROOT) {
-        return None;
+    let ignored = git_ignored(folder, source.packed_by_default());
+    if ignored.is_empty() {
+        return Ok(());
     }
-    let names = packed.iter().take(NAMED).map(|path| format!("{path:?}")).collect::<Vec<_>>().join(", ");
-    let more = if packed.len() > NAMED { format!(" and {} more", packed.len() - NAMED) } else { String::new() };
-    Some(format!(
-        "the package contains files that Git ignores: {names}{more}; to leave them out, list them in {IGNORE}"
-    ))
+    let names = ignored.iter().take(NAMED).map(|path| format!("{path:?}")).collect::<Vec<_>>().join(", ");
+    let more = if ignored.len() > NAMED { format!(" and {} more", ignored.len() - NAMED) } else { String::new() };
+    let hint = format!(
+        "in {IGNORE}, write PATH to leave a file or folder out, or !PATH to publish it; !* publishes every file of a \
+         generated package"
+    );
+    Err(usage(format!("the package would publish files that Git ignores: {names}{more}")).hint(hint))
 }
 
 fn git(folder: &Path, arguments: &[&str]) -> anyhow::Result<String> {

@@ -1,8 +1,9 @@
 //! A source folder: walks it, lints it and packs its layers. IO: files.
 
+mod git;
 mod project;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry, File};
 use std::io::{self, BufWriter, Read};
 use std::os::unix::fs::PermissionsExt as _;
@@ -16,6 +17,7 @@ use bko_delivery_core::package::layer::{self, Entry, Kind, Packed};
 use bko_delivery_core::package::{Stamp, source};
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
+pub(crate) use self::git::ignored as git_ignored;
 use super::layout;
 
 /// The file that lists what to leave out, in the syntax of `.gitignore`.
@@ -35,6 +37,8 @@ pub struct Source {
     linted: Files,
     /// For each data set that comes from the project, its path from the package's folder.
     imported: BTreeMap<String, String>,
+    /// The files that a pattern with `!` in `.dkignore` asks for.
+    included: BTreeSet<String>,
 }
 
 /// The folder that a path means: itself, or that of the `dk.yaml` that it names.
@@ -129,6 +133,9 @@ impl Source {
         }
         let head = layout::head(&found.path(), source::HEAD)?;
         anyhow::ensure!(!source::looks_secret(path, &head), SECRET);
+        if ignored.matched_path_or_any_parents(path, false).is_whitelist() {
+            self.included.insert(path.to_owned());
+        }
         if source::is_manifest(path) { &mut self.manifests } else { &mut self.content }.push(entry);
         Ok(())
     }
@@ -178,6 +185,11 @@ impl Source {
     pub fn packed(&self) -> impl Iterator<Item = &str> {
         let paths = self.manifests.iter().chain(&self.content).map(|entry| entry.path.as_str());
         paths.filter(|path| !self.imported.contains_key(*path))
+    }
+
+    /// The packed files that `.dkignore` has not asked for, without the two files that define the package.
+    pub(crate) fn packed_by_default(&self) -> impl Iterator<Item = &str> {
+        self.packed().filter(|path| ![ROOT, IGNORE].contains(path) && !self.included.contains(*path))
     }
 
     /// The data sets that come from the project, by their paths from the package's folder.

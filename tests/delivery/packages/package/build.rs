@@ -39,19 +39,36 @@ fn clones_and_the_archive_of_a_commit_give_one_digest() {
 }
 
 #[test]
-fn packed_files_that_git_ignores_are_named() {
+fn files_that_git_ignores_are_refused_until_dkignore_decides() {
     let source = Source::new("a", "1.0.0");
     source.write(".gitignore", "*.local\n").write(".dkignore", "skipped.local\n");
-    for path in ["conf/login.local", "skipped.local", "tracked.local", "untracked"] {
+    for path in ["skipped.local", "tracked.local", "untracked"] {
         source.write(path, "x");
     }
-    let build = || pkg(source.path(), "build --layout out").ok();
-    let before = build().stdout;
+    let build = || pkg(source.path(), "build --layout out");
+    let before = build().ok().stdout;
     shell(source.path(), "git init -q; git add -f tracked.local");
-    let warned = build().fails(0, &["Git ignores: \"conf/login.local\"; to leave them out", ".dkignore"]);
-    assert_eq!(warned.stdout, before);
+    assert_eq!(build().ok().stdout, before);
+
+    source.write("conf/login.local", "x");
+    build().fails(2, &["Git ignores: \"conf/login.local\"\n", ".dkignore"]);
+    pkg(source.path(), "push --registry 127.0.0.1:1").fails(2, &["Git ignores: \"conf/login.local\""]);
+    let without_git = r#"! PATH= "$BKO" pkg build --layout out 2>&1"#;
+    assert!(shell(source.path(), without_git).contains("\"conf/login.local\""));
+    for (line, is_packed) in [("conf/login.local", false), ("!conf/login.local", true), ("!conf/", true)] {
+        source.write(".dkignore", format!("skipped.local\n{line}\n"));
+        build().ok();
+        let layers = shell(source.path(), "for blob in out/blobs/sha256/*; do tar -tf $blob 2>/dev/null || :; done");
+        assert_eq!(layers.contains("conf/login.local"), is_packed, "{line}: {layers}");
+    }
+
+    source.write("nested/.gitignore", "customers.csv\n").write("nested/customers.csv", "x");
+    shell(source.path(), "git -C nested init -q");
+    build().fails(2, &["Git ignores: \"nested/customers.csv\"\n"]);
     source.write(".gitignore", "*\n");
-    assert!(!build().stderr.contains("Git ignores"));
+    build().fails(2, &["\"untracked\""]);
+    source.write(".dkignore", "!*\n");
+    build().ok();
 }
 
 fn recorded(name: &str) -> tempfile::TempDir {

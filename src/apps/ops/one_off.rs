@@ -1,6 +1,7 @@
 //! A pod of the live release that runs one command. Shell.
 
 pub(crate) mod attend;
+mod waiting;
 
 use bko_apps_core::api::{App, Release, ReleaseSpec, annotation};
 use bko_apps_core::priority::Rank;
@@ -126,7 +127,7 @@ fn prepare(container: &mut Container, input: Input) -> Vec<String> {
     if input != Input::Terminal {
         return Vec::new();
     }
-    let waits = [SHELL, "-c", "trap exit TERM; read -r _"].map(String::from).into();
+    let waits = [SHELL, "-c", waiting::SCRIPT].map(String::from).into();
     let words = container.command.replace(waits).into_iter().chain(container.args.take()).flatten();
     // They were written for the kubelet, which halves `$$`.
     words.map(|word| word.replace("$$", "$")).collect()

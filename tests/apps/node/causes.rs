@@ -47,7 +47,19 @@ async fn story(world: &World) -> Result<()> {
     world.stage("the next deploy", deploy(world)).await?;
     world.stage("a new forwarder", replace_forwarder(world)).await?;
     let stored = world.stage("the command line", stored_logs(world)).await;
-    all([live, stored, world.stage("the dashboard", dashboard()).await])
+    let page = world.stage("the dashboard", dashboard()).await;
+    all([live, stored, page, world.stage("commands at a terminal", commands_at_a_terminal(world)).await])
+}
+
+/// Such a command is not its container's own process, yet the log has its exit code.
+async fn commands_at_a_terminal(world: &World) -> Result<()> {
+    for (code, text) in [(0, "Command succeeded"), (4, "exited with code 4")] {
+        let run =
+            format!("script --quiet --command \"bko-install app run -- sh -c 'exit {code}'\" /dev/null </dev/null");
+        as_developer(world, &run).await?;
+        prints(world, "bko-install app logs --since 1h --grep Command", &[text]).await?;
+    }
+    Ok(())
 }
 
 async fn as_developer(world: &World, script: &str) -> Result<String> {

@@ -76,7 +76,9 @@ async fn attend(
         return Ok((input != Input::Terminal).then(|| End::not_started(&why)));
     }
     if input == Input::Terminal {
-        return exec::exec(ctx, (name, Some(CONTAINER.into())), command, input, socket).await.map(Some);
+        let end = exec::exec(ctx, (name, Some(CONTAINER.into())), command, input, socket).await?;
+        super::waiting::finish(ctx, name, &end).await;
+        return Ok(Some(end));
     }
     let client = &socket.output;
     client.ready(json!({"input": input})).await;

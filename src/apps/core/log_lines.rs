@@ -14,6 +14,10 @@ use crate::api::label;
 
 /// The start of each line about an instance, a cron run or a release.
 pub const PLATFORM: &str = "[platform] ";
+/// The ConfigMap in which the forwarder reports the state of the log store to the notifier.
+pub const STORE_REPORT: &str = "bko-notify-logs";
+/// The key that this ConfigMap has while lines wait, because the store does not take them.
+pub const STORE_REFUSES: &str = "refusesLines";
 
 /// The name under which a pod's lines appear: its process type, or the name of its add-on.
 pub fn process(pod: &Pod) -> Option<&str> {

@@ -8,6 +8,7 @@
 //! | `feeds`, `feed` | one task for each app, and that task's writes |
 //! | `record`, `budget` | the stored format, and how many bytes an app may store. Pure |
 //! | [`wire`], `query` | a search and its answer, and the search in LogsQL. Pure |
+//! | `report` | tells the notifier when writes fail |
 //! | `search` | the HTTP server for searches |
 #![expect(clippy::disallowed_methods, reason = "shell: the password is read from a file")]
 
@@ -16,6 +17,7 @@ mod feed;
 pub(crate) mod feeds;
 mod query;
 mod record;
+mod report;
 pub(crate) mod search;
 pub mod wire;
 

@@ -1,9 +1,11 @@
-//! The faults of the platform's own workloads, and of log drains. Pure.
+//! The faults of the platform's own workloads, of the log store and of log drains. Pure.
 
 use bko_apps_core::api::READY;
+use bko_apps_core::log_lines::STORE_REFUSES;
 use bko_base::condition;
 use bko_base::names::COMPONENT_LABEL;
 use k8s_openapi::api::apps::v1::DeploymentCondition;
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
@@ -11,11 +13,15 @@ use serde::Deserialize;
 use crate::faults::{Seen, project_of};
 use crate::sight::{Fault, Sight, Sights};
 
+const LOG_STORE: &str = "log-store";
+
 /// The key of a workload, and the prefix of the keys that fail with it.
-const CONSEQUENCES: [(&str, &str); 4] = [
+const CONSEQUENCES: [(&str, &str); 6] = [
     ("down/bko-console/control-plane-db", "saves"),
     ("down/bko-console/control-plane-db", "down/bko-console/console"),
     ("down/bko-apps/garage", "bucket/"),
+    ("down/bko-apps/logs", LOG_STORE),
+    ("down/bko-apps/bko-drains", LOG_STORE),
     ("down/bko-apps-nodes/bko-apps-nodes", "measurement/"),
 ];
 
@@ -89,6 +95,23 @@ pub(crate) fn suppress_consequences(sights: &mut Sights) {
             sights.iter_mut().filter(|(key, _)| key.starts_with(prefix)).for_each(|(_, sight)| *sight = Sight::Unsure);
         }
     }
+}
+
+/// A store whose volume is full stays ready, so only the forwarder's report shows that it takes no lines.
+pub(crate) fn log_store(report: &ConfigMap) -> (String, Sight) {
+    let refuses = report.data.as_ref().is_some_and(|data| data.contains_key(STORE_REFUSES));
+    let fault = Fault {
+        kind: "platform",
+        title: "The log store does not take new lines".into(),
+        detail:
+            "Lines wait on the nodes, and are lost when their instance is replaced. If the store's volume is full, \
+                 raise apps.logs.storageGi"
+                .into(),
+        command: "kubectl -n bko-apps logs -l app.kubernetes.io/name=bko-drains --tail=100".into(),
+        is_slow: true,
+        ..Fault::default()
+    };
+    (LOG_STORE.into(), if refuses { Sight::Failing(fault) } else { Sight::Well })
 }
 
 /// A LogDrain without its URL, which may hold a token.
@@ -171,6 +194,23 @@ mod tests {
             let [(_, down), _] = judged("a", Some(1), status);
             assert!(matches!(&down, Sight::Failing(fault) if fault.is_slow == want), "{down:?}");
         }
+    }
+
+    #[test]
+    fn a_log_store_that_runs_and_refuses_lines_is_a_fault() {
+        let reported = |data: Value, ready: i32| {
+            let store = json!({
+                "metadata": {"namespace": "bko-apps", "name": "logs"}, "spec": {"replicas": 1},
+                "status": {"readyReplicas": ready},
+            });
+            let mut sights = Sights::from(workload(&bko_base::json::from_value(&store).unwrap()));
+            sights.extend([log_store(&bko_base::json::from_value(&json!({"data": data})).unwrap())]);
+            suppress_consequences(&mut sights);
+            failing(sights)
+        };
+        assert_eq!(reported(json!({}), 1), "");
+        assert_eq!(reported(json!({STORE_REFUSES: "true"}), 1), "log-store");
+        assert_eq!(reported(json!({STORE_REFUSES: "true"}), 0), "down/bko-apps/logs");
     }
 
     #[test]

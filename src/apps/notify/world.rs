@@ -9,6 +9,7 @@ use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{self, Report};
 use bko_apps_core::edge::{self, CertificateRecord};
+use bko_apps_core::log_lines::STORE_REPORT;
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Source, Watch};
 use jiff::Timestamp;
@@ -56,6 +57,7 @@ pub(crate) struct World {
     outcome: Cache<ConfigMap>,
     report: Cache<ConfigMap>,
     drains: Cache<Drain>,
+    log_store: Cache<ConfigMap>,
     workloads: [Cache<Workload>; 3],
     pub(crate) nodes: Cache<Node>,
     pub(crate) expiry: Expiry,
@@ -79,6 +81,7 @@ impl World {
             outcome: Cache::new(Source { name: Some(OUTCOME), ..Source::of::<ConfigMap>() }),
             report: Cache::new(Source { name: Some(disk::CONFIG_MAP), ..Source::of::<ConfigMap>() }),
             drains: Cache::new(lean(Source::of::<LogDrain>())),
+            log_store: Cache::new(Source { name: Some(STORE_REPORT), ..Source::of::<ConfigMap>() }),
             workloads: [Source::of::<Deployment>(), Source::of::<StatefulSet>(), Source::of::<DaemonSet>()]
                 .map(|kind| Cache::new(lean(Source { labels: Some(platform::selector()), ..kind }))),
             nodes: Cache::new(lean(Source::of::<v1::Node>())),
@@ -92,7 +95,7 @@ impl World {
         let mut all = vec![self.apps.watch(client, None), self.nodes.watch(client, None)];
         all.extend([self.report.watch(client, Some(NAMESPACE)), self.drains.watch(client, None)]);
         all.extend(self.workloads.iter().map(|cache| cache.watch(client, None)));
-        all.push(self.expiry.watch(client));
+        all.extend([self.expiry.watch(client), self.log_store.watch(client, Some(NAMESPACE))]);
         all.extend(DataKind::ALL.map(|kind| match kind {
             DataKind::Postgres => self.databases.watch(client, None),
             DataKind::MariaDb => self.mariadbs.watch(client, None),
@@ -140,6 +143,7 @@ impl World {
     fn sights(&self, settings: &Settings, now: Timestamp) -> Sights {
         let mut seen = Vec::from_iter(self.apps.all().iter().map(|app| faults::hold(app)));
         seen.extend(self.drains.all().iter().map(|drain| platform::drain(drain)));
+        seen.push(self.log_store.get(NAMESPACE, STORE_REPORT).map(|report| platform::log_store(&report)));
         for database in self.databases.all() {
             let status = database.status.as_ref().map(|status| &status.addon);
             seen.push(faults::addon(AddonKind::Postgres, &database.metadata, status));

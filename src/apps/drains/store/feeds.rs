@@ -51,7 +51,7 @@ pub(crate) async fn run(forwarder: &Forwarder, tasks: &TaskTracker) {
             }
         }
     };
-    tokio::join!(watch, supervise, sources.run());
+    tokio::join!(watch, supervise, sources.run(), super::report::run(forwarder));
 }
 
 /// Only the App that is named after its project counts.

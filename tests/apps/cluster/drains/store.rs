@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::config::NAMESPACE;
+use bko_apps_core::log_lines::{STORE_REFUSES, STORE_REPORT};
 use bko_apps_core::project::{self, FORWARDER, PUSH_SECRET};
 use bko_testkit::cluster::KUBECONFIG;
 use bko_testkit::executable::executable;
@@ -31,6 +32,7 @@ pub(super) async fn stored_logs_are_searched_as_text_within_one_app(cluster: Arc
 
     let store = log_store::start(&cluster).await?;
     let kubeconfig = account(shop.world.platform).await?;
+    install_report(shop.world.platform).await?;
     // The disk is large, since the apps of all other tests share it.
     let limits = ["--store-app-bytes=32528", "--store-disk-bytes=1000000000"];
     let flags = [&["--kubeconfig", kubeconfig.as_str(), "--allowed-networks", ADDRESS][..], &limits[..]].concat();
@@ -113,8 +115,28 @@ async fn an_outage_holds_up_nothing_else(shop: &Project, pod: &ScriptedPod, stor
     fails(shop, &["--since", "1h"], "live logs still work").await?;
     let (live, _) = logs(shop, &[]).await?;
     ensure!(live.last().is_some_and(|line| line == "during the outage"), "{live:?}");
+    reports(shop.world.platform, true).await?;
     store.start_again()?;
-    log_store::wait_for(store).await
+    log_store::wait_for(store).await?;
+    reports(shop.world.platform, false).await
+}
+
+/// Applies the ConfigMap that the notifier watches, with its Role for [`ACCOUNT`].
+async fn install_report(platform: &Platform) -> Result<()> {
+    let manifest = std::fs::read_to_string("manifests/apps-logs/report.yaml")?.replace(FORWARDER, ACCOUNT);
+    for document in manifest.split("\n---\n") {
+        platform.put(&bko_core::yaml::from_str::<Value>(document)?).await?;
+    }
+    Ok(())
+}
+
+async fn reports(platform: &Platform, refuses: bool) -> Result<()> {
+    eventually("the forwarder reports whether the store takes lines", async || {
+        let report = platform.get(&format!("{}/{STORE_REPORT}", path("ConfigMap", NAMESPACE))).await?;
+        ensure!(report["data"][STORE_REFUSES].is_string() == refuses, "{report}");
+        Ok(())
+    })
+    .await
 }
 
 /// A project whose Role `bko-drains` is bound to [`ACCOUNT`] instead of the shared forwarder.

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 use bko_apps_core::foreign_files::{self, Format};
 
-use self::folder::{Folder, List, Load};
+use self::folder::{Folder, List, Load, load_text};
 use self::node::Node;
 pub(crate) use self::note::{Note, report};
 use self::plan::{Plan, Volume};
@@ -82,7 +82,7 @@ pub(crate) struct Converted {
 
 /// Converts a Compose file or a template for the app `name`. `files` maps relative paths to their text.
 pub(crate) fn from_files(name: &str, files: &BTreeMap<String, String>) -> Result<Converted, String> {
-    let load = |path: &str| files.get(path).cloned().map(Ok::<_, std::io::Error>);
+    let load = |path: &str| files.get(path).map(|text| Ok::<_, std::io::Error>(text.as_bytes().to_vec()));
     let list = |folder: &str| {
         let inside = files.keys().filter_map(|path| folder::relative(folder, path));
         Vec::from_iter(inside.map(str::to_owned))
@@ -102,7 +102,7 @@ pub(crate) fn import(request: &Request<'_>, load: Load<'_>) -> Result<Option<Imp
 
 /// The folder's other foreign files. An `app.json` that seems to be another tool's is one, since that is a guess.
 pub(crate) fn unread(read: &[String], load: Load<'_>) -> Vec<String> {
-    let mut found = Vec::from_iter(foreign_files::find(load).into_iter().map(|(name, _)| name));
+    let mut found = Vec::from_iter(foreign_files::find(|name| load_text(load, name)).into_iter().map(|(name, _)| name));
     if !found.contains(&"app.json") && load("app.json").is_some() {
         found.push("app.json");
     }
@@ -113,7 +113,7 @@ pub(crate) fn unread(read: &[String], load: Load<'_>) -> Vec<String> {
 fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String> {
     let mut files = Vec::from_iter(request.from.iter().map(String::as_str));
     if files.is_empty() {
-        files = match *foreign_files::find(load) {
+        files = match *foreign_files::find(|name| load_text(load, name)) {
             [] => Vec::new(),
             [(app, Format::AppJson), (manifest, Format::HerokuYml), ..] => vec![app, manifest],
             [(file, Format::Compose), ..] => {
@@ -123,7 +123,7 @@ fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String>
         };
     }
     let read = |file: &str| {
-        let text = load(file).ok_or_else(|| format!("file {file} does not exist"))?;
+        let text = load_text(load, file).ok_or_else(|| format!("file {file} does not exist"))?;
         Source::parse(file, &text.map_err(|error| format!("cannot read {file}: {error}"))?)
     };
     files.into_iter().map(read).collect()
@@ -132,7 +132,12 @@ fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String>
 fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Result<Imported, String> {
     let read = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
     let mut plan = Plan::new(&read);
-    plan_by(sources, request, load, &mut plan).map_err(|why| format!("{}: {why}", read.join(" and ")))?;
+    let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), request.service, load);
+    folder.list = request.list;
+    folder.is_standalone = request.is_standalone;
+    let planned = plan_by(sources, &mut folder, &mut plan);
+    folder.check()?;
+    planned.map_err(|why| format!("{}: {why}", read.join(" and ")))?;
     let unread = unread(&read, load);
     let mut imported = plan.finish(request, sources.iter().flat_map(Source::notes).collect());
     if imported.image.is_none() && imported.summary.is_none() {
@@ -141,13 +146,9 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     Ok(Imported { read, unread, ..imported })
 }
 
-fn plan_by(sources: &[Source], request: &Request<'_>, load: Load<'_>, plan: &mut Plan) -> Result<(), String> {
-    let service = request.service;
+fn plan_by<'a>(sources: &'a [Source], folder: &mut Folder<'a>, plan: &mut Plan) -> Result<(), String> {
     let tops = Vec::from_iter(sources.iter().map(|source| (source.format, source.top())));
-    let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), service, load);
-    folder.list = request.list;
-    folder.is_standalone = request.is_standalone;
-    if service.is_some() && !matches!(tops.first(), Some((Format::Render | Format::Compose, _))) {
+    if folder.service.is_some() && !matches!(tops.first(), Some((Format::Render | Format::Compose, _))) {
         return Err("there is only one app, so omit --service".into());
     }
     if let Some((Format::Fly | Format::Render | Format::Compose, top)) = tops.first()
@@ -156,18 +157,18 @@ fn plan_by(sources: &[Source], request: &Request<'_>, load: Load<'_>, plan: &mut
         top.remark("a build also reads the Procfile, so its process types run too; delete it if it is stale");
     }
     match tops.as_slice() {
-        [(Format::Fly, top)] => fly::read(top, &folder, plan),
-        [(Format::Render, top)] => return render::read(top, &folder, plan),
-        [(Format::Compose, top)] => return compose::read(top, &folder, plan),
+        [(Format::Fly, top)] => fly::read(top, folder, plan),
+        [(Format::Render, top)] => return render::read(top, folder, plan),
+        [(Format::Compose, top)] => return compose::read(top, folder, plan),
         [(Format::Compose, top), (Format::Compose, overriding)] => {
             folder.overriding = Some(overriding.clone());
-            return compose::read(top, &folder, plan);
+            return compose::read(top, folder, plan);
         }
-        [(Format::AppJson, app)] => heroku::read(Some(app), None, &folder, plan),
-        [(Format::HerokuYml, manifest)] => heroku::read(None, Some(manifest), &folder, plan),
+        [(Format::AppJson, app)] => heroku::read(Some(app), None, folder, plan),
+        [(Format::HerokuYml, manifest)] => heroku::read(None, Some(manifest), folder, plan),
         [(Format::AppJson, app), (Format::HerokuYml, manifest)]
         | [(Format::HerokuYml, manifest), (Format::AppJson, app)] => {
-            heroku::read(Some(app), Some(manifest), &folder, plan);
+            heroku::read(Some(app), Some(manifest), folder, plan);
         }
         _ => return Err("only app.json and heroku.yml, or two Compose files, can be imported together".into()),
     }

@@ -1,6 +1,6 @@
 //! `app init`. Shell.
 
-use std::io::Write as _;
+use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 
 use bko_apps_core::{root, validate};
@@ -60,7 +60,6 @@ pub(super) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
         list: Some(&files_below),
         is_standalone: false,
     };
-    let load = |path: &str| file::on_disk(Path::new(path));
     let imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
     let hint = "fix the file, choose another one with --from FILE, or skip the import with --blank";
     match imported.map_err(|why| usage(why).hint(hint))? {
@@ -88,6 +87,13 @@ pub(super) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
             cli.show(&json, &text)
         }
     }
+}
+
+/// A link that leads nowhere, or a file in a folder that may not be entered, is there and cannot be read.
+fn load(path: &str) -> Option<io::Result<Vec<u8>>> {
+    let is_missing = |error: io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
+    (!Path::new(path).symlink_metadata().is_err_and(is_missing))
+        .then(|| std::fs::File::open(path).and_then(file::bytes))
 }
 
 fn files_below(folder: &str) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use bko_apps_core::buildpacks::classic::differences;
 
-use super::folder::Load;
+use super::folder::{Load, load_text};
 use super::note::{Kind, Note, Origin};
 
 /// `settings` is the text of the app's `shpyrd.yaml`. There are no notes unless it leads to the default builder.
@@ -17,7 +17,7 @@ pub(crate) fn notes(settings: &str, load: Load<'_>) -> Vec<Note> {
     if !uses_buildpacks || build["builder"].as_str().is_some_and(|builder| !builder.contains("heroku/builder")) {
         return Vec::new();
     }
-    let found = differences(|name| load(&path(name)).map(Result::unwrap_or_default));
+    let found = differences(|name| load_text(load, &path(name)).map(Result::unwrap_or_default));
     let note = |(name, advice): (&str, &str)| Origin { file: path(name), path: Vec::new() }.note(Kind::Remark, advice);
     found.into_iter().map(note).collect()
 }

@@ -5,6 +5,7 @@
 
 mod addons;
 mod build;
+mod env_file;
 mod environment;
 mod exposure;
 mod hosts;
@@ -48,7 +49,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
         plan.conceal(name, &entry.value.plain().unwrap_or_default());
     }
     for (name, value) in dotenv.all() {
-        plan.conceal(name, value);
+        plan.conceal(name, &value.plain().unwrap_or_default());
     }
     let main = main(&all, folder.service, &dotenv)?;
     if let Some((from, name)) = dotenv.read(&files.get("name")) {

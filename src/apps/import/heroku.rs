@@ -19,7 +19,7 @@ use super::{Folder, Node, Plan};
 type Types = BTreeSet<String>;
 
 pub(super) fn read(app: Option<&Node<'_>>, manifest: Option<&Node<'_>>, folder: &Folder<'_>, plan: &mut Plan) {
-    let text = folder.path("Procfile").and_then(|path| folder.text(&path)).unwrap_or_default();
+    let text = folder.text(&folder.beside("Procfile")).unwrap_or_default();
     // A deploy tells what is wrong with it.
     let mut types = Types::from_iter(procfile::parse(text.as_bytes()).unwrap_or_default().processes.into_keys());
     plan.assume(&["compatibility"], "heroku");

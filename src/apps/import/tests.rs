@@ -1,6 +1,7 @@
 //! The examples of all formats, and the rules of the frame.
 #![expect(clippy::disallowed_methods, reason = "the examples are files")]
 
+mod env_files;
 mod exposure;
 mod settings;
 mod volumes;
@@ -17,7 +18,7 @@ use super::{Imported, Node, Request, choice, sources, translate, unread};
 const CANARY: &str = "s3cr3t";
 
 pub(super) fn with(request: &Request<'_>, files: &[(&str, &str)]) -> Result<Imported, String> {
-    let load = |name: &str| files.iter().find(|file| file.0 == name).map(|file| Ok(file.1.to_owned()));
+    let load = |name: &str| files.iter().find(|file| file.0 == name).map(|file| Ok(file.1.as_bytes().to_vec()));
     super::import(request, &load).map(|imported| imported.expect("a foreign file"))
 }
 
@@ -67,8 +68,8 @@ fn examples() -> Vec<PathBuf> {
     folders
 }
 
-fn load(folder: &Path) -> impl Fn(&str) -> Option<std::io::Result<String>> {
-    move |name| folder.join(name).exists().then(|| std::fs::read_to_string(folder.join(name)))
+fn load(folder: &Path) -> impl Fn(&str) -> Option<std::io::Result<Vec<u8>>> {
+    move |name| folder.join(name).exists().then(|| std::fs::read(folder.join(name)))
 }
 
 /// The value of `--service`, which an example may have in a file of that name.
@@ -292,7 +293,7 @@ fn an_amount_is_no_secret_and_a_password_of_digits_is_one() {
 #[test]
 fn an_app_json_that_seems_to_be_another_tools_is_named() {
     for text in [r#"{"name": "a", "image": "heroku/nodejs"}"#, r#"{"envs": {"A": "1"}}"#] {
-        let load = |name: &str| (name == "app.json").then(|| Ok(text.to_owned()));
+        let load = |name: &str| (name == "app.json").then(|| Ok(text.as_bytes().to_vec()));
         assert!(super::import(&request(), &load).unwrap().is_none());
         has(&choice::of_files(&unread(&[], &load)), &["Skipped app.json", "--from app.json"]);
         let files = [("app.json", text), ("compose.yaml", "services: {web: {build: .}}")];

@@ -1,7 +1,7 @@
 //! `build` or `image` of the app's services → how the app gets its image. Pure.
 
 use super::super::{Folder, Plan, folder};
-use super::interpolation::{Dotenv, Text};
+use super::interpolation::Dotenv;
 use super::merged::Merged;
 use super::service::Service;
 
@@ -68,7 +68,7 @@ fn paths(build: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Pl
 
 fn arguments(build: &Merged<'_>, dotenv: &Dotenv, plan: &mut Plan) {
     for (name, from, written) in build.get("args").pairs() {
-        let value = written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).map(Text::literal));
+        let value = written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).cloned());
         if value.as_ref().is_some_and(|value| value.is_from_file && !value.has_secret) {
             from.remark("the value comes from .env, so review `build.env` before you commit");
         }

@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 use super::super::secret::is_secret;
 use super::super::wiring::{Source, Variable};
 use super::super::{Folder, Node};
-use super::interpolation::{Dotenv, Text};
+use super::interpolation::{Dotenv, Scope, Text};
 use super::merged::Merged;
 use super::service::Service;
 
@@ -21,9 +21,10 @@ pub(super) struct Entry<'a> {
 #[derive(Default)]
 pub(super) struct Environment<'a> {
     pub(super) entries: IndexMap<String, Entry<'a>>,
-    /// What could not be read, and what could with a remark. They are said only of a service that is carried over.
+    /// Whether a required `env_file` is missing, so that it may have any other variable too.
+    pub(super) lacks_file: bool,
+    /// What has no value here. It is said only of a service that is carried over.
     left: Vec<(Node<'a>, String)>,
-    remarks: Vec<(Node<'a>, String)>,
 }
 
 /// Names the variables whose values go from an env file into the file that the user commits.
@@ -41,13 +42,13 @@ pub(super) fn name_copied(about: &Node<'_>, processes: &[&Service<'_>], variable
 
 impl<'a> Environment<'a> {
     pub(super) fn of(keys: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) -> Self {
-        let mut all = Self::default();
+        let (mut all, mut scope) = (Self::default(), Scope::of_service(keys, dotenv));
         for file in keys.get("env_file").items() {
-            all.file(file, folder, dotenv);
+            all.file(file, folder, dotenv, &mut scope);
         }
         for (name, from, written) in keys.get("environment").pairs() {
             // A name alone is handed on from where Compose runs.
-            match written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).map(Text::literal)) {
+            match written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).cloned()) {
                 Some(value) => drop(all.entries.insert(name, Entry { from, value })),
                 None if all.entries.contains_key(&name) => from.take(),
                 None => {
@@ -62,25 +63,18 @@ impl<'a> Environment<'a> {
         all
     }
 
-    fn file(&mut self, from: Node<'a>, folder: &Folder<'_>, dotenv: &Dotenv) {
+    fn file(&mut self, from: Node<'a>, folder: &Folder<'_>, dotenv: &Dotenv, scope: &mut Scope) {
         let written = from.text().or_else(|| from.get("path").text());
         let path = written.and_then(|path| folder.path(&dotenv.expand(&path).plain()?));
-        let by_hand = "set its variables with `bko-install app config set --from-file`";
-        let Some((path, text)) = path.and_then(|path| folder.text(&path).map(|text| (path, text))) else {
-            return self.left.push((from, format!("the file is not in this folder; {by_hand}")));
+        let Some(variables) = path.and_then(|path| scope.read(folder, &path, &from.get("format"))) else {
+            self.lacks_file |= from.peek()["required"] != false;
+            let advice =
+                "the file is not in this folder; set its variables with `bko-install app config set --from-file`";
+            return self.left.push((from, advice.into()));
         };
-        if from.get("format").exists() {
-            return self.left.push((from, format!("only the default format is supported; {by_hand}")));
-        }
-        match dotenv.file(&path, &text) {
-            Ok((variables, warnings)) => {
-                self.remarks.extend(warnings.into_iter().map(|text| (from.clone(), text)));
-                from.get("required").needless("the file exists");
-                for (name, value) in variables {
-                    self.entries.insert(name, Entry { from: from.clone(), value });
-                }
-            }
-            Err(fault) => self.left.push((from, fault)),
+        from.get("required").needless("the file exists");
+        for (name, value) in variables {
+            self.entries.insert(name, Entry { from: from.clone(), value });
         }
     }
 
@@ -92,9 +86,6 @@ impl<'a> Environment<'a> {
     pub(super) fn report(&self) {
         for (from, advice) in &self.left {
             from.leave(advice);
-        }
-        for (from, text) in &self.remarks {
-            from.remark(text);
         }
     }
 }

@@ -53,11 +53,11 @@ fn configuration(proxy: &Service<'_>, folder: &Folder<'_>, dotenv: &Dotenv) -> S
     if let Some(Origin::Build(parts)) = &proxy.origin
         && let [context, dockerfile, ..] = &parts[..]
     {
-        let dockerfile = folder.text(dockerfile).unwrap_or_default();
+        let dockerfile = folder.mounted_text(dockerfile).unwrap_or_default();
         let copied = dockerfile.lines().filter_map(|line| line.trim().strip_prefix("COPY "));
         paths.extend(copied.flat_map(str::split_whitespace).map(|file| format!("{context}/{file}")));
     }
-    let mut texts = Vec::from_iter(paths.iter().filter_map(|path| folder.text(path)));
+    let mut texts = Vec::from_iter(paths.iter().filter_map(|path| folder.mounted_text(path)));
     texts.extend(proxy.keys.get("command").nodes().map(|command| command.peek().to_string()));
     let lines = texts.iter().flat_map(|text| text.lines()).filter(|line| !line.trim_start().starts_with('#'));
     Vec::from_iter(lines.flat_map(str::split_whitespace)).join(" ").to_lowercase()

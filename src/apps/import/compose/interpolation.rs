@@ -1,18 +1,17 @@
 //! `${NAME:-default}` and its kin, with the values of `.env`. The shell's variables are never read. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bko_apps_core::validate::{LONGEST_VARIABLE, Total};
+use indexmap::IndexMap;
 
 use super::super::secret::is_secret;
 use super::super::{Folder, Node};
+use super::env_file::{self, Assignment};
 use super::merged::Merged;
-use crate::ops::dotenv;
 
 /// Defaults within defaults.
 const DEEPEST: usize = 16;
-/// The parser leaves `PORT` out, but puts its value into a later line.
-const PORT_COPY: &str = "COMPOSE_COPY_OF_PORT";
 
 /// A value after interpolation.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,16 +23,19 @@ pub(super) struct Text {
     pub(super) has_secret: bool,
     /// Whether a value of `.env` or of an `env_file` went into it. Such files are seldom committed.
     pub(super) is_from_file: bool,
+    /// Whether it has a `${` that Compose refuses, or has grown too long.
+    is_malformed: bool,
 }
 
 impl Text {
-    /// A value of a file, in which nothing is replaced.
-    pub(super) fn literal(value: &str) -> Self {
-        Self { template: value.replace('$', "$$"), is_from_file: true, ..Self::default() }
-    }
-
     pub(super) fn plain(&self) -> Option<String> {
         (!self.has_gap).then(|| self.template.replace("$$", "$"))
+    }
+
+    /// Whether it is a secret as the value of this variable. An unquoted `$` in a password leaves a gap in it.
+    pub(super) fn is_secret(&self, name: &str) -> bool {
+        let known = if self.is_unknown() { String::new() } else { self.template.replace("$$", "$") };
+        self.has_secret || is_secret(name, &known)
     }
 
     /// Whether it is one variable that nothing sets.
@@ -46,85 +48,93 @@ impl Text {
         self.template.extend(["${", name, "}"]);
         self.has_gap = true;
     }
-}
 
-/// The variables of a file in the format of `.env`, and warnings. Only `${NAME}` of a line above is replaced yet.
-fn parse(place: &str, text: &str) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
-    let (mut variables, warnings) =
-        dotenv::parse(place, &format!("{text}\n{PORT_COPY}=${{PORT}}")).map_err(|fault| fault.to_string())?;
-    if let Some(port) = variables.remove(PORT_COPY).filter(|port| port != "${PORT}") {
-        variables.insert("PORT".into(), port);
+    fn malformed(&mut self, name: &str) {
+        self.gap(name);
+        self.is_malformed = true;
     }
-    let warnings = warnings.iter().map(ToString::to_string);
-    let is_moot =
-        |one: &str| [PORT_COPY, " PORT is skipped", " contains a $ that is kept"].iter().any(|part| one.contains(part));
-    Ok((variables, warnings.filter(|one| !is_moot(one)).collect()))
 }
 
-/// For each name of such a file, its line and whether its dollar signs are only that.
-fn definitions(text: &str) -> BTreeMap<&str, (usize, bool)> {
-    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with('#'));
-    let all = lines.filter_map(|(at, line)| {
-        let (name, value) = line.split_once('=')?;
-        let is_literal = value.trim_start().starts_with(['\'', '`']) || value.contains("\\$");
-        Some((name.split_whitespace().last()?.trim_start_matches('\u{feff}'), (at, is_literal)))
-    });
-    all.collect()
-}
-
+/// The variables that the lines of env files can read.
 #[derive(Default)]
-pub(super) struct Dotenv(BTreeMap<String, String>);
+pub(super) struct Scope {
+    known: Dotenv,
+    /// The names whose values no line replaces for later lines.
+    fixed: BTreeSet<String>,
+}
+
+impl Scope {
+    /// For the `env_file` of a service. As in Compose, `.env` counts first, then its `environment`, then earlier lines.
+    pub(super) fn of_service(keys: &Merged<'_>, dotenv: &Dotenv) -> Self {
+        if !keys.get("env_file").exists() {
+            return Self::default();
+        }
+        let mut known = dotenv.0.clone();
+        for (name, _, written) in keys.get("environment").pairs() {
+            if let Some(written) = written {
+                known.entry(name).or_insert_with(|| dotenv.expand(&written));
+            }
+        }
+        Self { fixed: known.keys().cloned().collect(), known: Dotenv(known) }
+    }
+
+    /// The variables of an env file. None if it is missing, or if it cannot be read, which stops the import.
+    pub(super) fn read(&mut self, folder: &Folder<'_>, path: &str, format: &Node<'_>) -> Option<Vec<(String, Text)>> {
+        let bytes = folder.bytes(path)?;
+        let variables = match format.text().as_deref() {
+            None => self.assign(&bytes, false),
+            Some("raw") => self.assign(&bytes, true),
+            Some(_) => Err("its `format` is not raw, which is the only one that Compose has".into()),
+        };
+        variables.map_err(|why| folder.stop(path, why)).ok()
+    }
+
+    fn assign(&mut self, bytes: &[u8], is_raw: bool) -> Result<Vec<(String, Text)>, String> {
+        let (mut all, mut total) = (IndexMap::new(), Total::default());
+        for Assignment { line, name, value } in env_file::parse(bytes, is_raw)? {
+            let value = value.map(|written| self.known.expand(&written));
+            let Some(mut value) = value.or_else(|| self.known.get(&name).cloned()) else { continue };
+            if value.is_malformed {
+                return Err(format!(
+                    "line {line}: expected ${{NAME}} or ${{NAME:-default}}, and a value of up to 128 KiB; put a value \
+                     with a literal $ in single quotes"
+                ));
+            }
+            total.add(&name, value.template.as_bytes());
+            total.check().map_err(|limit| format!("line {line}: {limit}"))?;
+            value.is_from_file = true;
+            if !self.fixed.contains(&name) {
+                self.known.0.insert(name.clone(), value.clone());
+            }
+            all.insert(name, value);
+        }
+        Ok(all.into_iter().collect())
+    }
+}
+
+/// The variables of `.env`.
+#[derive(Default)]
+pub(super) struct Dotenv(BTreeMap<String, Text>);
 
 impl Dotenv {
-    /// That beside the Compose file. A fault in it is said at `about`.
+    /// That beside the Compose file. Remarks are made at `about`.
     pub(super) fn of(folder: &Folder<'_>, about: &Node<'_>) -> Self {
-        let Some(text) = folder.path(".env").and_then(|path| folder.text(&path)) else { return Self::default() };
-        match Self::default().file(".env", &text) {
-            Ok((variables, _)) => {
-                let known = variables.into_iter().filter_map(|(name, value)| {
-                    if value.has_gap {
-                        about.remark(&format!(
-                            "{name} in .env needs a variable that is not set there, so {name} is treated as unset"
-                        ));
-                    }
-                    Some((name, value.plain()?))
-                });
-                Self(known.collect())
-            }
-            Err(fault) => {
-                about.remark(&format!("no variables from .env are substituted: {fault}"));
-                Self::default()
-            }
+        let (path, mut scope) = (folder.beside(".env"), Scope::default());
+        // Compose skips a folder of this name, which is often a virtual environment of Python.
+        let bytes = folder.is_file(&path).then(|| folder.bytes(&path)).flatten().unwrap_or_default();
+        let variables = scope.assign(&bytes, false).map_err(|why| folder.stop(&path, why)).unwrap_or_default();
+        for (name, _) in variables.iter().filter(|(_, value)| value.has_gap) {
+            about.remark(&format!("{name} in .env needs a variable that is not set there"));
         }
+        scope.known
     }
 
-    /// The variables of a file in the format of `.env`, and warnings. A value may be made of these variables, and of
-    /// the lines above it.
-    pub(super) fn file(&self, place: &str, text: &str) -> Result<(BTreeMap<String, Text>, Vec<String>), String> {
-        let ((variables, warnings), definitions) = (parse(place, text)?, definitions(text));
-        let definition = |name: &str| definitions.get(name).copied().unwrap_or_default();
-        let mut written = Vec::from_iter(variables);
-        written.sort_by_key(|(name, _)| definition(name));
-        let (mut known, mut all, mut total) = (Self(self.0.clone()), BTreeMap::new(), Total::default());
-        for (name, value) in written {
-            let (_, is_literal) = definition(&name);
-            let value = if is_literal { Text::literal(&value) } else { known.expand(&value) };
-            total.add(&name, value.template.as_bytes());
-            total.check().map_err(|limit| format!("{place}: with {name}, {limit}"))?;
-            if let Some(plain) = value.plain() {
-                known.0.entry(name.clone()).or_insert(plain);
-            }
-            all.insert(name, Text { is_from_file: true, ..value });
-        }
-        Ok((all, warnings))
-    }
-
-    pub(super) fn all(&self) -> &BTreeMap<String, String> {
+    pub(super) fn all(&self) -> &BTreeMap<String, Text> {
         &self.0
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+    pub(super) fn get(&self, name: &str) -> Option<&Text> {
+        self.0.get(name)
     }
 
     pub(super) fn expand(&self, written: &str) -> Text {
@@ -159,10 +169,10 @@ impl Dotenv {
         while let Some((before, after)) = rest.split_once('$') {
             text.template.push_str(before);
             if depth > DEEPEST || text.template.len() > LONGEST_VARIABLE {
-                return text.gap("");
+                return text.malformed("");
             }
             rest = if let Some(inner) = after.strip_prefix('{') {
-                let Some(end) = closing(inner) else { return text.gap("") };
+                let Some(end) = closing(inner) else { return text.malformed("") };
                 self.substitute(&inner[..end], text, depth);
                 &inner[end + 1..]
             } else if let (name, tail) = split_name(after)
@@ -181,18 +191,22 @@ impl Dotenv {
     /// What stands between the braces.
     fn substitute(&self, expression: &str, text: &mut Text, depth: usize) {
         let (name, operation) = split_name(expression);
-        // After a colon, an empty value counts as none.
-        let value = self.get(name).filter(|value| !value.is_empty() || !operation.starts_with(':'));
+        // After a colon, an empty value counts as none. For Compose, a variable that nothing sets is empty.
+        let is_empty = |value: &Text| value.template.is_empty() || value.is_unknown();
+        let value = self.get(name).filter(|value| !is_empty(value) || !operation.starts_with(':'));
         let mut letters = operation.strip_prefix(':').unwrap_or(operation).chars();
         let start = text.template.len();
         match (letters.next(), value) {
             (None | Some('-' | '?'), Some(value)) => {
-                text.template.push_str(&value.replace('$', "$$"));
-                text.is_from_file |= !value.is_empty();
+                text.template.push_str(&value.template);
+                text.has_gap |= value.has_gap;
+                text.has_secret |= value.has_secret;
+                text.is_from_file |= value.is_from_file && !value.template.is_empty();
             }
             (Some('-'), None) | (Some('+'), Some(_)) => self.append(letters.as_str(), text, depth + 1),
             (Some('+'), None) => {}
-            _ => text.gap(name),
+            (None | Some('?'), None) if !name.is_empty() => text.gap(name),
+            _ => text.malformed(name),
         }
         let added = &text.template[start..];
         text.has_secret |= !added.contains("${") && is_secret(name, added);
@@ -220,7 +234,9 @@ mod tests {
 
     #[test]
     fn each_form_has_the_value_that_compose_gives_it() {
-        let dotenv = Dotenv(parse(".env", "A=a\nEMPTY=\nPORT=81\nTOKEN=abcdefgh").unwrap().0);
+        let mut scope = Scope::default();
+        scope.assign(b"A=a\nEMPTY=\nPORT=81\nTOKEN=abcdefgh", false).unwrap();
+        let dotenv = scope.known;
         for (written, want) in [
             ("$A-${A}_$PORT", "a-a_81"),
             ("${EMPTY:-x}|${EMPTY-x}|${NONE-x}", "x||x"),

@@ -82,7 +82,7 @@ pub(super) fn coolify_address(variable: &str) -> Option<(&str, Option<u16>)> {
 
 /// Dokploy keeps the domains in a `template.toml` beside the Compose file.
 fn dokploy(service: &Service<'_>, folder: &Folder<'_>) -> Option<Route> {
-    let template: Value = toml::from_str(&folder.text(&folder.path("template.toml")?)?).ok()?;
+    let template: Value = toml::from_str(&folder.text(&folder.beside("template.toml"))?).ok()?;
     let has_path = |domain: &&Value| domain["path"].as_str().is_some_and(|path| path.len() > 1);
     let domains = template["config"]["domains"].as_array()?.iter();
     let domain = domains.filter(|domain| domain["serviceName"] == service.name).min_by_key(has_path)?;

@@ -224,7 +224,8 @@ impl<'a> Service<'a> {
     /// Whether Compose starts it, with the profiles of `.env` and those of the chosen service.
     pub(super) fn is_started(&self, chosen: Option<&Self>, dotenv: &Dotenv) -> bool {
         let mut active = chosen.map(Self::profiles).unwrap_or_default();
-        active.extend(dotenv.get("COMPOSE_PROFILES").unwrap_or_default().split(',').map(|one| one.trim().to_owned()));
+        let listed = dotenv.get("COMPOSE_PROFILES").map_or("", |value| value.template.as_str());
+        active.extend(listed.split(',').map(|one| one.trim().to_owned()));
         let own = self.profiles();
         own.is_empty() || active.iter().any(|profile| profile == "*" || own.contains(profile))
     }

@@ -34,7 +34,7 @@ fn scalar(value: &Value) -> String {
 impl Template {
     /// The one beside the Compose file. A file of this name without Dokploy's tables is another tool's.
     pub(super) fn find(folder: &Folder<'_>) -> Result<Option<Self>, String> {
-        let text = folder.path(NAME).and_then(|path| folder.text(&path)).unwrap_or_default();
+        let text = folder.text(&folder.beside(NAME)).unwrap_or_default();
         if !text.contains("[config") && !text.contains("[variables") {
             return Ok(None);
         }

@@ -3,6 +3,7 @@
 use bko_apps_core::validate;
 use indexmap::IndexMap;
 
+use super::super::interpolation::Scope;
 use super::super::routes::coolify_address;
 use super::super::service::Service;
 use super::member::Member;
@@ -10,7 +11,6 @@ use super::mounts::{self, Provided};
 use super::variables::Variables;
 use super::{File, commands, coolify, template};
 use crate::import::Node;
-use crate::import::secret::is_secret;
 
 impl<'s, 'a> Member<'s, 'a> {
     pub(super) fn read(
@@ -30,8 +30,9 @@ impl<'s, 'a> Member<'s, 'a> {
             check: commands::read_check(&keys.get("healthcheck").get("test"), variables),
             mounts: mounts::read(service, file, provided, variables),
         };
+        let mut scope = Scope::of_service(keys, file.dotenv);
         for from in keys.get("env_file").items() {
-            member.read_env_file(&from, file, variables);
+            member.read_env_file(&from, file, &mut scope, variables);
         }
         member.read_environment(variables);
         if variables.is_coolify {
@@ -40,7 +41,7 @@ impl<'s, 'a> Member<'s, 'a> {
         member
     }
 
-    fn read_env_file(&mut self, from: &Node<'a>, file: &File<'s, 'a>, variables: &mut Variables) {
+    fn read_env_file(&mut self, from: &Node<'a>, file: &File<'s, 'a>, scope: &mut Scope, variables: &mut Variables) {
         let written = from.text().or_else(|| from.get("path").text()).and_then(|path| variables.plain(&path));
         let is_dotenv = written.as_deref().is_some_and(|path| mounts::normalized(path) == "./.env");
         if is_dotenv && let Some(names) = variables.template_env.clone() {
@@ -51,24 +52,15 @@ impl<'s, 'a> Member<'s, 'a> {
             return from.take();
         }
         let path = written.and_then(|path| file.folder.path(&path));
-        let Some((text, path)) = path.and_then(|path| Some((file.folder.text(&path)?, path))) else {
+        let Some(entries) = path.and_then(|path| scope.read(file.folder, &path, &from.get("format"))) else {
             if from.get("required").flag() == Some(false) {
                 return from.needless("the file is optional, and is not in this folder");
             }
             return from.leave("the file is not in this folder; add its variables to the process's `env`");
         };
-        if from.get("format").exists() {
-            return from.leave("only the default format is supported; add its variables to the process's `env`");
-        }
-        let (entries, warnings) = match file.dotenv.file(&path, &text) {
-            Ok(parsed) => parsed,
-            Err(fault) => return from.leave(&fault),
-        };
         from.take();
-        warnings.iter().for_each(|warning| from.remark(warning));
         for (name, value) in entries {
-            let is_private = value.has_secret || is_secret(&name, &value.plain().unwrap_or_default());
-            let value = variables.of_env_file(&self.process, &name, &value.template, is_private);
+            let value = variables.of_env_file(&self.process, &name, &value.template, value.is_secret(&name));
             self.env.insert(name, (from.clone(), value));
         }
     }

@@ -47,12 +47,13 @@ pub(super) struct Variables {
 impl Variables {
     pub(super) fn new(dotenv: &Dotenv, services: &[&Service<'_>], is_coolify: bool) -> Self {
         let mut variables = Self { is_coolify, ..Self::default() };
-        for (name, value) in dotenv.all() {
-            let value = if is_secret(name, value) {
+        for (name, value) in dotenv.all().iter().filter(|(_, value)| !value.is_unknown()) {
+            let value = if value.is_secret(name) {
                 variables.require(name, "A secret of .env.")
             } else {
                 variables.in_dotenv.insert(name.clone());
-                template::literal(value)
+                // A variable that nothing sets stays an optional config var.
+                template::replace(&value.template, |gap| format!("${{{}:-}}", gap.name))
             };
             variables.set(name, value);
         }

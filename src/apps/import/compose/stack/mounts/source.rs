@@ -65,6 +65,8 @@ impl Sources<'_, '_> {
             self.volume(written)
         } else if let Some(file) = self.file(source) {
             file
+        } else if self.folder.path(source).is_some_and(|path| self.folder.is_file(&path)) {
+            Kind::Lost(NO_TEXT.into())
         } else {
             return self.folder(written);
         };
@@ -83,7 +85,7 @@ impl Sources<'_, '_> {
             return Some(Kind::File { text: text.clone(), path: None });
         }
         let path = self.folder.path(source).filter(|_| source.starts_with('.'))?;
-        let text = self.folder.text(&path).filter(|text| text.len() <= LARGEST_FILE && !text.contains('\0'))?;
+        let text = self.folder.mounted_text(&path).filter(|text| text.len() <= LARGEST_FILE)?;
         Some(Kind::File { text: template::literal(&text), path: (!self.folder.is_standalone).then_some(path) })
     }
 

@@ -16,6 +16,7 @@ mod merged;
 mod ports;
 mod probe;
 mod process;
+mod route;
 mod routes;
 mod service;
 mod stack;
@@ -41,7 +42,8 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
         );
     }
     let dotenv = Dotenv::of(folder, &top.get("services"));
-    let all = service::all(&files, folder, &dotenv);
+    let mut all = service::all(&files, folder, &dotenv);
+    routes::assign(&mut all, &files, folder, &dotenv);
     if all.is_empty() {
         return Err(format!("the file has no `services`; {}", service::FLATTEN));
     }
@@ -124,7 +126,7 @@ fn main<'s, 'a>(
             reach,
             one.is_tool(),
             !one.is_built(),
-            one.route.is_some_and(|route| route.is_guarded),
+            one.is_guarded(),
             !uses_addon,
             !ports::serves(one, dotenv),
             !one.has_usual_name(),

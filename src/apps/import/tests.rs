@@ -3,6 +3,7 @@
 
 mod env_files;
 mod exposure;
+mod proxies;
 mod settings;
 mod volumes;
 

@@ -86,7 +86,7 @@ fn listed<'a>(service: &Service<'a>, dotenv: &Dotenv) -> Vec<Listed<'a>> {
 }
 
 fn widest(service: &Service<'_>, dotenv: &Dotenv, counts: impl Fn(&Listed<'_>) -> bool) -> Reach {
-    if service.keys.get("network_mode").nodes().last().is_some_and(|mode| mode.peek() == "host") {
+    if service.is_on_host_network() {
         return Reach::Published;
     }
     listed(service, dotenv).iter().filter(|one| counts(one)).map(|one| one.reach).min().unwrap_or(Reach::Private)
@@ -106,6 +106,16 @@ pub(super) fn reach_of(service: &Service<'_>, port: Option<u16>, dotenv: &Dotenv
 /// Whether anybody reaches one of its ports, of whatever protocol.
 pub(super) fn has_public(service: &Service<'_>, dotenv: &Dotenv) -> bool {
     widest(service, dotenv, |_| true) == Reach::Published
+}
+
+/// Whether anybody reaches this TCP port of its container.
+pub(super) fn is_public(service: &Service<'_>, port: u16, dotenv: &Dotenv) -> bool {
+    widest(service, dotenv, |one| one.port == Some(port)) == Reach::Published
+}
+
+/// Whether it publishes this TCP port of its container, on whatever address.
+pub(super) fn is_listed(service: &Service<'_>, port: u16, dotenv: &Dotenv) -> bool {
+    listed(service, dotenv).iter().any(|one| one.port == Some(port) && one.reach != Reach::Private)
 }
 
 /// Whether it has a port that is likely to be for requests.
@@ -151,7 +161,7 @@ pub(super) fn of_web(service: &Service<'_>, command: &[String], dotenv: &Dotenv)
         let is_usual = one.port.is_some_and(|port| USUAL.contains(&port));
         hint.is_some() && (one.is_doubtful() || (service.route.is_some() && !is_usual))
     };
-    let routed = service.route.and_then(|route| route.port);
+    let routed = service.route.as_ref().and_then(|route| route.port);
     let port = routed.or_else(|| best.filter(|one| !is_outranked(one))?.port).or(hint);
     if let (None, Some(port)) = (routed, port) {
         let fix = "if it does not serve plain HTTP there, change the `port` of web";

@@ -59,7 +59,7 @@ pub(super) fn read<'s, 'a>(
             jobs::is_off(one, dotenv),
             !ports::serves(one, dotenv),
             exposure::reach(one, dotenv),
-            one.route.is_some_and(|route| route.is_guarded),
+            one.is_guarded(),
             !one.has_usual_name(),
             !ports::is_implied(one),
             one.keys.get("command").exists(),

@@ -1,53 +1,87 @@
-//! The routes to a service that a proxy learns from labels, variables or a template. Pure.
+//! The routes to a service that a proxy learns from labels, variables, its configuration or a template. Pure.
+//!
+//! A route is open only if every part of it, and of its proxy, is known to turn nobody away. Each proxy's module lists
+//! those parts. Any other part is a doubt, which keeps the service private and is named to the user.
+
+mod caddy;
+mod configured;
+mod directives;
+mod nginx;
+mod nginx_proxy;
+mod proxies;
+mod traefik;
 
 use serde_json::Value;
 
+use self::proxies::Proxies;
 use super::super::{Folder, amounts};
 use super::interpolation::Dotenv;
+use super::merged::Merged;
+use super::route::{Proxied, Route};
 use super::service::Service;
 
-/// Parts of the names and types of Traefik's middlewares that turn nobody away.
-const HARMLESS: [&str; 11] =
-    ["redirect", "compress", "gzip", "header", "prefix", "https", "hsts", "cors", "ratelimit", "buffering", "retry"];
-/// Parts of the names of rules that ask for a login or for a certain address.
-const GUARDS: [&str; 10] =
-    ["auth", "allow", "whitelist", "deny", "sso", "remote_ip", "client_ip", "clientip", "internal", "private"];
+/// The error says why not everybody may get through.
+type Open = Result<(), String>;
 
-#[derive(Clone, Copy)]
-pub(super) struct Route {
-    /// The port in the container, if the route names it.
-    pub(super) port: Option<u16>,
-    /// Whether the proxy may turn some visitors away.
-    pub(super) is_guarded: bool,
+impl Route {
+    fn new(port: Option<u16>, open: Open) -> Self {
+        Self { port, doubt: open.err() }
+    }
+
+    fn and(self, other: Self) -> Self {
+        Self { port: self.port.or(other.port), doubt: self.doubt.or(other.doubt) }
+    }
 }
 
-/// Names and values, in lower case.
-type Labels = [(String, String)];
-
-pub(super) fn of(service: &Service<'_>, folder: &Folder<'_>, dotenv: &Dotenv) -> Option<Route> {
-    combined(service, [coolify(service), dokploy(service, folder)], dotenv)
+/// Fails for a part that is not known to be open. `what` has no value in it, since that may be a secret.
+fn known(is_known: bool, what: impl FnOnce() -> String) -> Open {
+    if is_known { Ok(()) } else { Err(format!("{} may keep some visitors out", what())) }
 }
 
-/// The route that a reverse proxy has to this service. Routes of Coolify's and Dokploy's templates do not count.
-pub(super) fn of_proxy(service: &Service<'_>, dotenv: &Dotenv) -> Option<Route> {
-    combined(service, [None, None], dotenv)
+/// Whether a key is one of these, or lies below one. They are separated by spaces.
+fn is_among(keys: &str, key: &str) -> bool {
+    let is_rest = |rest: &str| rest.is_empty() || rest.starts_with(['.', '[']);
+    keys.split_whitespace().any(|known| key.strip_prefix(known).is_some_and(is_rest))
 }
 
-fn combined(service: &Service<'_>, of_templates: [Option<Route>; 2], dotenv: &Dotenv) -> Option<Route> {
-    let pairs = [service.keys.get("labels").pairs(), service.keys.get("deploy").get("labels").pairs()].concat();
-    let labels = Vec::from_iter(pairs.into_iter().map(|(name, _, value)| {
-        (name.to_lowercase(), dotenv.expand(&value.unwrap_or_default()).template.to_lowercase())
-    }));
-    let all = of_templates.into_iter().chain([traefik(&labels), caddy(&labels), nginx_proxy(service)]);
-    let route = all.flatten().reduce(|first, next| Route {
-        port: first.port.or(next.port),
-        is_guarded: first.is_guarded || next.is_guarded,
-    })?;
-    Some(Route { is_guarded: route.is_guarded || has_traefik_guard(&labels), ..route })
+/// Whether a proxy may set this header of a request. Another one may be a login that visitors must not choose.
+fn is_forwarding_header(name: &str) -> bool {
+    let names = "host upgrade connection x-real-ip x-forwarded-for x-forwarded-host x-forwarded-port x-forwarded-proto \
+                 x-forwarded-scheme x-forwarded-server x-forwarded-ssl";
+    is_among(names, &name.to_ascii_lowercase())
 }
 
-pub(super) fn names_guard(text: &str) -> bool {
-    GUARDS.iter().any(|word| text.contains(word))
+/// Gives each service its routes.
+pub(super) fn assign(all: &mut [Service<'_>], files: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv) {
+    let proxies = Proxies::new(all, files, folder, dotenv);
+    let found = Vec::from_iter(all.iter().map(|service| of(service, &proxies)));
+    for (service, (route, proxied)) in all.iter_mut().zip(found) {
+        (service.route, service.proxied) = (route, proxied);
+    }
+    let configured = configured::routes(&Proxies::new(all, files, folder, dotenv));
+    for (index, route) in configured {
+        all[index].route.get_or_insert(route);
+    }
+}
+
+fn of(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> (Option<Route>, Proxied) {
+    let keys = &service.keys;
+    let is_partial = keys.get("label_file").exists() || keys.get("extends").get("file").exists();
+    let whole = known(!is_partial, || "a label in another file".into());
+    let asked =
+        [traefik::route(service, proxies), caddy::route(service, proxies), nginx_proxy::route(service, proxies)];
+    let asked = asked.into_iter().flatten().reduce(Route::and).map(|route| route.and(Route::new(None, whole.clone())));
+    let labels =
+        whole.and_then(|()| traefik::middlewares(service, proxies)).and_then(|()| caddy::labels(service, proxies));
+    let declared = [coolify(service), dokploy(service, proxies.folder)].into_iter().flatten();
+    let declared = declared.map(|route| route.and(Route::new(None, labels.clone())));
+    let route = declared.chain(asked.clone()).reduce(Route::and);
+    let filters_addresses = configured::filters_addresses(service, proxies);
+    (route, Proxied { route: asked, template_doubt: labels.err(), filters_addresses })
+}
+
+fn for_all_paths(has_path: bool) -> Open {
+    if has_path { Err("its route is only for some paths".into()) } else { Ok(()) }
 }
 
 /// `SERVICE_URL_NAME_PORT` asks for a route if it stands alone or has a path. Elsewhere it only reads an address,
@@ -69,9 +103,9 @@ fn coolify(service: &Service<'_>) -> Option<Route> {
     let first = declared.first().map(|(_, address, _)| address.clone());
     declared.retain(|(_, address, _)| Some(address) == first.as_ref());
     // A route for one path leaves the others private.
-    let is_guarded = declared.first().is_some_and(|(has_path, ..)| *has_path);
+    let open = for_all_paths(declared.first().is_some_and(|(has_path, ..)| *has_path));
     let port = declared.into_iter().map(|(.., port)| port).chain(read).reduce(Option::or)?;
-    Some(Route { port, is_guarded })
+    Some(Route::new(port, open))
 }
 
 pub(super) fn coolify_address(variable: &str) -> Option<(&str, Option<u16>)> {
@@ -86,57 +120,5 @@ fn dokploy(service: &Service<'_>, folder: &Folder<'_>) -> Option<Route> {
     let has_path = |domain: &&Value| domain["path"].as_str().is_some_and(|path| path.len() > 1);
     let domains = template["config"]["domains"].as_array()?.iter();
     let domain = domains.filter(|domain| domain["serviceName"] == service.name).min_by_key(has_path)?;
-    Some(Route { port: amounts::port(domain["port"].to_string().trim_matches('"')), is_guarded: has_path(&domain) })
-}
-
-fn traefik(labels: &Labels) -> Option<Route> {
-    let has = |start: &str| labels.iter().any(|(name, _)| name.starts_with(start));
-    let enabled = labels.iter().find(|(name, _)| name == "traefik.enable").map(|(_, value)| value != "false");
-    let is_http = has("traefik.http.routers.") || has("traefik.http.services.") || has("traefik.frontend.");
-    let is_other = has("traefik.tcp.") || has("traefik.udp.");
-    let mut ports = labels.iter().filter(|(name, _)| {
-        name == "traefik.port" || (name.starts_with("traefik.http.") && name.ends_with(".loadbalancer.server.port"))
-    });
-    let port = ports.find_map(|(_, port)| amounts::port(port));
-    let rules =
-        labels.iter().filter(|(name, _)| name.starts_with("traefik.") && name.rsplit('.').next() == Some("rule"));
-    let limits = rules.map(|(_, rule)| {
-        let has_prefix = rule.replace("pathprefix(`/`)", "").contains("pathprefix");
-        has_prefix || rule.contains("clientip(") || rule.contains("path(")
-    });
-    let is_guarded = limits.reduce(|all, next| all && next).unwrap_or(false);
-    (enabled.unwrap_or(is_http) && (is_http || !is_other)).then_some(Route { port, is_guarded })
-}
-
-/// A middleware is judged by its type if these labels define it, and else by its name.
-fn has_traefik_guard(labels: &Labels) -> bool {
-    let may_guard = |text: &str| names_guard(text) || !HARMLESS.iter().any(|word| text.contains(word));
-    let is_defined = |used: &str| {
-        let start = format!("traefik.http.middlewares.{}.", used.trim().trim_end_matches("@docker"));
-        labels.iter().any(|(name, _)| name.starts_with(&start))
-    };
-    labels.iter().any(|(name, value)| match Vec::from_iter(name.split('.'))[..] {
-        ["traefik", "http", "middlewares", _, kind, ..] => may_guard(kind),
-        ["traefik", "http", "routers", _, "middlewares"] => {
-            value.split_terminator(',').any(|used| !is_defined(used) && may_guard(used))
-        }
-        ["traefik", "http", "routers", _, "entrypoints"] => names_guard(value),
-        ["traefik", "frontend", option, ..] => names_guard(option),
-        _ => false,
-    })
-}
-
-/// The labels of caddy-docker-proxy, such as `caddy.reverse_proxy: "{{upstreams 8080}}"`.
-fn caddy(labels: &Labels) -> Option<Route> {
-    let own = || labels.iter().filter(|(name, _)| name.starts_with("caddy"));
-    let (_, upstreams) = own().find(|(name, _)| name.ends_with("reverse_proxy"))?;
-    let is_guarded = own().any(|(name, _)| names_guard(name) || name.contains("import"));
-    Some(Route { port: upstreams.split([' ', '}', ':']).find_map(amounts::port), is_guarded })
-}
-
-fn nginx_proxy(service: &Service<'_>) -> Option<Route> {
-    let variable = |name| service.environment.find(&[name]);
-    variable("VIRTUAL_HOST").filter(|host| !host.is_empty())?;
-    let is_guarded = variable("NETWORK_ACCESS") == Some("internal");
-    Some(Route { port: variable("VIRTUAL_PORT").and_then(amounts::port), is_guarded })
+    Some(Route::new(amounts::port(domain["port"].to_string().trim_matches('"')), for_all_paths(has_path(&domain))))
 }

@@ -6,8 +6,8 @@ use super::super::{Folder, Node, choice};
 use super::environment::Environment;
 use super::interpolation::Dotenv;
 use super::merged::Merged;
-use super::routes::{self, Route};
-use super::{addons, exposure, hosts};
+use super::route::{Proxied, Route};
+use super::{addons, hosts};
 
 pub(super) const FLATTEN: &str =
     "`docker compose config --no-interpolate` prints one merged file, which --from can read";
@@ -20,7 +20,7 @@ const PROXY: &str =
 const TOOLS: [(&str, &str); 9] = [
     (
         "nginx nginx-unprivileged nginx-proxy nginx-proxy-manager acme-companion traefik caddy haproxy envoy certbot \
-         https-portal cloudflared",
+         https-portal cloudflared caddy-docker-proxy",
         PROXY,
     ),
     (
@@ -69,21 +69,17 @@ pub(super) struct Service<'a> {
     pub(super) environment: Environment<'a>,
     /// How a proxy sends it requests.
     pub(super) route: Option<Route>,
+    pub(super) proxied: Proxied,
     /// Whether all its networks are `internal`, so that Docker publishes none of its ports.
     pub(super) is_isolated: bool,
 }
 
-fn has_only_internal_networks(keys: &Merged<'_>, files: &Merged<'_>) -> bool {
-    let networks = keys.get("networks");
-    let joined = Vec::from_iter(networks.nodes().flat_map(Node::children));
-    let is_internal = |name: &str| {
+fn has_only_internal_networks(service: &Service<'_>, files: &Merged<'_>) -> bool {
+    let is_internal = |name: &String| {
         let flag = files.get("networks").get(name).get("internal");
         flag.nodes().last().and_then(Node::flag) == Some(true)
     };
-    if joined.is_empty() {
-        return !keys.get("network_mode").exists() && is_internal("default");
-    }
-    joined.iter().all(|network| is_internal(network.peek().as_str().unwrap_or(network.key())))
+    !service.keys.get("network_mode").exists() && service.networks().iter().all(is_internal)
 }
 
 /// A value by which services are told apart. It keeps the variables that nothing sets.
@@ -101,7 +97,7 @@ pub(super) fn all<'a>(files: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) 
     let tags = built.filter_map(|one| Some((template(&one.keys.get("image"), dotenv)?, one.origin.clone())));
     let tags = Vec::from_iter(tags);
     for service in &mut all {
-        service.is_isolated = has_only_internal_networks(&service.keys, files);
+        service.is_isolated = has_only_internal_networks(service, files);
         let is_it = |tag: &str| tag.trim_end_matches(":latest") == service.image.trim_end_matches(":latest");
         if let Some((_, origin)) = tags.iter().find(|(tag, _)| !service.is_built() && is_it(tag)) {
             service.origin.clone_from(origin);
@@ -109,7 +105,6 @@ pub(super) fn all<'a>(files: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) 
         let aliases = links.iter().filter_map(|link| link.peek().as_str()?.split_once(':'));
         service.hosts.extend(aliases.filter(|(name, _)| *name == service.name).map(|(_, alias)| alias.to_owned()));
     }
-    exposure::follow_proxies(&mut all, folder, dotenv);
     all
 }
 
@@ -173,9 +168,9 @@ impl<'a> Service<'a> {
             addon: None,
             hosts,
             route: None,
+            proxied: Proxied::default(),
         };
         service.addon = addons::kind(&service);
-        service.route = routes::of(&service, folder, dotenv);
         Some(service)
     }
 
@@ -196,6 +191,23 @@ impl<'a> Service<'a> {
 
     pub(super) fn is_proxy(&self) -> bool {
         self.replacement() == Some(PROXY)
+    }
+
+    /// Whether it has a route that not everybody may use.
+    pub(super) fn is_guarded(&self) -> bool {
+        self.route.as_ref().is_some_and(|route| !route.is_open())
+    }
+
+    pub(super) fn is_on_host_network(&self) -> bool {
+        self.keys.get("network_mode").nodes().last().is_some_and(|mode| mode.peek() == "host")
+    }
+
+    /// The names of the networks that it joins.
+    pub(super) fn networks(&self) -> Vec<String> {
+        let networks = self.keys.get("networks");
+        let joined = networks.nodes().flat_map(Node::children);
+        let names = Vec::from_iter(joined.map(|one| one.peek().as_str().unwrap_or(one.key()).to_owned()));
+        if names.is_empty() { vec!["default".into()] } else { names }
     }
 
     pub(super) fn is_tool(&self) -> bool {

@@ -98,6 +98,9 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, main: Option<&Service<'a>>, plan
     }
     if hosts.is_empty() {
         file.top.get("services").remark("no service has a public host; to publish one, give its process `sites`");
+        if members.iter().any(|member| member.service.is_guarded()) {
+            plan.assume(&["exposure"], "internal");
+        }
     }
     variables.write(&file.top.get("services"), &members, plan)?;
     Ok(true)
@@ -127,7 +130,7 @@ fn has_pulled_service(file: &File<'_, '_>, main: Option<&Service<'_>>) -> bool {
     let own_mounts = volumes::sources(main, file.dotenv);
     let only_forwards = |proxy: &Service<'_>| {
         let serves_files = volumes::sources(proxy, file.dotenv).iter().any(|source| own_mounts.contains(source));
-        proxy.is_proxy() && !serves_files && main.route.is_some_and(|route| !route.is_guarded)
+        proxy.is_proxy() && !serves_files && main.route.is_some() && !main.is_guarded()
     };
     let is_replaced = |one: &Service<'_>| one.addon.is_some() || one.program().0 == "mc" || only_forwards(one);
     !main.is_built() || pulled.any(|one| one.is_started(None, file.dotenv) && !is_replaced(one))

@@ -10,7 +10,7 @@ fn the_published_service_is_the_app_and_another_stays_private() {
         "environment: {URL: $SERVICE_FQDN_CHAT}",
         "environment: {VIRTUAL_HOST: chat.example}",
         "labels: [traefik.enable=true]",
-        "deploy: {labels: {traefik.http.routers.a.middlewares: gzip}}",
+        "deploy: {labels: {traefik.enable: true, traefik.http.middlewares.gzip.compress: true}}",
         "labels: {caddy.reverse_proxy: '{{upstreams 80}}'}",
     ] {
         let api = "api: {image: api, expose: [80], depends_on: [db], environment: {CHAT: $SERVICE_URL_CHAT}}";
@@ -35,8 +35,8 @@ fn a_service_that_not_everybody_reached_stays_private() {
         "ports: ['1025:1025'], expose: [8025]",
         "labels: [traefik.enable=false, traefik.http.routers.a.rule=Host(`a`)]",
         "labels: [traefik.enable=true, traefik.tcp.routers.a.tls=true]",
-        "labels: [traefik.http.routers.a.middlewares=staff@file]",
-        "labels: [traefik.http.routers.a.rule=PathPrefix(`/hooks`)]",
+        "labels: [traefik.enable=true, traefik.http.routers.a.middlewares=staff@file]",
+        "labels: [traefik.enable=true, traefik.http.routers.a.rule=PathPrefix(`/hooks`)]",
         "labels: [traefik.http.middlewares.gzip.basicauth.users=a], environment: [SERVICE_URL_WEB]",
     ] {
         let (file, notes) = compose(&format!("web: {{image: shop, {keys}}}"));

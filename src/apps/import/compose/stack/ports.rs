@@ -67,7 +67,7 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
         target,
         published: first.and_then(|first| first.checked_add(target - start)),
         is_udp: protocol == "udp",
-        is_public: is_public && !service.is_isolated,
+        is_public: is_public && !service.is_isolated && !service.proxied.filters_addresses,
     });
     Some(ports.collect())
 }

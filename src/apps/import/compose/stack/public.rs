@@ -2,9 +2,9 @@
 
 use bko_apps_core::validate::WEB;
 
+use super::super::jobs;
 use super::super::ports::{USUAL, checked};
 use super::super::service::Service;
-use super::super::{jobs, routes};
 use super::member::Member;
 use super::variables::{APP_ADDRESS, Variables};
 use super::{File, front, has_command, ports};
@@ -12,6 +12,9 @@ use crate::import::{Node, Plan};
 
 const BY_PATH: &str = "this route is only for some paths, and a host leads to one port for all of them; put a proxy in \
                        front, or publish the whole port under `sites`";
+
+const BY_ADDRESS: &str = "this proxy admits visitors by their address, and here all come from the edge proxy's private \
+                          one, so it is not published; add it under `sites`, with an `access`";
 
 const BEHIND: &str = "this service runs as web and has no public HTTP port, so the app has `exposure: internal`, and \
                       visitors reach only its sites; another service gets the app's own host only if none is called \
@@ -65,6 +68,9 @@ pub(super) fn hosts<'s, 'a>(
     variables: &mut Variables,
     plan: &mut Plan,
 ) -> Vec<Host<'s, 'a>> {
+    for service in services.iter().filter(|service| service.proxied.filters_addresses) {
+        plan.lose(&service.node, BY_ADDRESS);
+    }
     let mut hosts = of_routes(file, declared, variables, plan);
     if is_template && !hosts.is_empty() {
         return hosts;
@@ -72,14 +78,11 @@ pub(super) fn hosts<'s, 'a>(
     let mut found = Vec::new();
     for service in services.iter().copied() {
         let is_declared = hosts.iter().any(|host| host.service.name == service.name);
-        match routes::of_proxy(service, file.dotenv).filter(|_| !is_declared) {
-            Some(route) if route.is_guarded => plan.lose(
-                &service.node,
-                "its proxy may admit only some visitors or paths, so that route is not published; add it under \
-                 `sites`, with an `access`",
-            ),
-            Some(route) => {
-                let port = route.port.or_else(|| likely_port(file, service, variables));
+        let is_wanted = !is_declared && !service.proxied.filters_addresses;
+        match service.proxied.route.as_ref().filter(|_| is_wanted).map(|route| (route.port, &route.doubt)) {
+            Some((_, Some(doubt))) => withhold(&service.node, doubt, plan),
+            Some((port, None)) => {
+                let port = port.or_else(|| likely_port(file, service, variables));
                 found.push((true, Host::new(service, &service.node, port)));
             }
             None => {}
@@ -103,6 +106,10 @@ pub(super) fn hosts<'s, 'a>(
     hosts
 }
 
+fn withhold(from: &Node<'_>, doubt: &str, plan: &mut Plan) {
+    plan.lose(from, &format!("{doubt}, so this route is not published; add it under `sites`, with an `access`"));
+}
+
 fn of_routes<'s, 'a>(
     file: &File<'s, 'a>,
     mut routes: Vec<Route<'s, 'a>>,
@@ -111,7 +118,11 @@ fn of_routes<'s, 'a>(
 ) -> Vec<Host<'s, 'a>> {
     let mut hosts = Vec::<Host<'s, 'a>>::new();
     routes.sort_by_key(|route| route.has_path);
-    for route in routes {
+    for route in routes.into_iter().filter(|route| !route.service.proxied.filters_addresses) {
+        if let Some(doubt) = &route.service.proxied.template_doubt {
+            withhold(&route.from, doubt, plan);
+            continue;
+        }
         let port = route.port.or_else(|| likely_port(file, route.service, variables));
         let names = route.port.map(|port| format!("{}_{port}", route.name)).into_iter().chain([route.name]);
         match hosts.iter().position(|host| host.leads_to(route.service, port)) {

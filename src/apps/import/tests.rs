@@ -4,6 +4,7 @@
 mod env_files;
 mod exposure;
 mod proxies;
+mod secret_files;
 mod settings;
 mod volumes;
 

@@ -77,15 +77,20 @@ pub(super) fn entrypoint(plan: &mut Plan, from: &Node<'_>, process: &str, words:
     true
 }
 
-/// Names a command that has `--password WORD` or `TOKEN=WORD` in it.
-pub(super) fn is_public(from: &Node<'_>, words: &[String]) -> bool {
+/// Whether a command has `--password WORD` or `TOKEN=WORD` in it.
+pub(super) fn has_secret(words: &[String]) -> bool {
     let parts = parts(words);
     let flags = parts.windows(2).filter(|pair| pair[0].starts_with("--") && !pair[0].contains('='));
     let mut pairs = flags.map(|pair| (pair[0], pair[1])).chain(parts.iter().filter_map(|part| part.split_once('=')));
-    let has_secret = pairs.any(|(name, value)| {
+    pairs.any(|(name, value)| {
         let is_literal = !value.contains('$') && !value.starts_with(['/', '.', '-']) && value.parse::<u16>().is_err();
         is_literal && is_secret(&name.replace('-', "_"), value.trim_matches(['"', '\'']))
-    });
+    })
+}
+
+/// Names a command that has a secret in it.
+pub(super) fn is_public(from: &Node<'_>, words: &[String]) -> bool {
+    let has_secret = has_secret(words);
     if has_secret {
         from.leave(
             "this seems to contain a secret; store the secret in a config var, and refer to it by name in the command",

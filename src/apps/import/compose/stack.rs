@@ -15,6 +15,7 @@ mod ports;
 mod process;
 mod public;
 mod reading;
+mod secrets;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -90,6 +91,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, main: Option<&Service<'a>>, plan
     }
     mounts::inherit(&mut members);
     databases::replace_by_addons(&mut members, &mut variables, plan);
+    members.iter_mut().for_each(|member| secrets::protect(member, &mut variables));
     names::rename_hosts(&mut members);
     write(file, &mut members, &mut variables, plan);
     public::write(file, &members, &hosts, &mut variables, plan);

@@ -124,7 +124,10 @@ pub(super) fn read<'a>(
             let defined = file.files.get(key).get(&name);
             let text = |key: &str| defined.get(key).last().and_then(|node| node.text());
             let kind = if let Some(path) = text("file").and_then(|path| variables.plain(&path)) {
-                sources.file(&normalized(&path)).unwrap_or_else(|| Kind::Lost(source::NO_TEXT.into()))
+                let path = normalized(&path);
+                let found =
+                    if key == "secrets" { sources.secret(&from, &name, &path, variables) } else { sources.file(&path) };
+                found.unwrap_or_else(|| Kind::Lost(source::NO_TEXT.into()))
             } else if let Some(written) = text("content").or(text("environment").map(|name| format!("${{{name}:?}}"))) {
                 Kind::File { text: variables.expand(&written), path: None }
             } else {

@@ -109,6 +109,18 @@ impl Variables {
         self.declare(&name, entry)
     }
 
+    /// Requires a config var for the content of a file, and returns its name. Each path has one of its own.
+    pub(super) fn require_file(&mut self, name: &str, path: &str) -> String {
+        let words = name.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        let mut name = format!("FILE_{}", Vec::from_iter(words).join("_").to_ascii_uppercase());
+        let entry = json!({"required": true, "description": printable::line(&format!("The content of {path}."), 200)});
+        while self.values.contains_key(&name) || self.declared.get(&name).is_some_and(|other| *other != entry) {
+            name.push_str("_2");
+        }
+        self.declare(&name, entry);
+        name
+    }
+
     /// The template for a variable of an `env_file`. A secret must be set as a config var instead.
     pub(super) fn of_env_file(&mut self, process: &str, name: &str, written: &str, is_private: bool) -> String {
         if !is_private {

@@ -1,11 +1,14 @@
 //! What the source of a mount is: a volume, a file, a folder of files, or a part of the node. Pure.
 
+use bko_apps_core::validate::LONGEST_VARIABLE;
+
 use super::super::super::service::Service;
 use super::super::super::volumes::{DATA, DEPENDENCIES};
 use super::super::process::NODE;
-use super::super::{databases, template};
+use super::super::variables::Variables;
+use super::super::{databases, secrets, template};
 use super::{Kind, Provided, Written, is_path};
-use crate::import::Folder;
+use crate::import::{Folder, Node};
 
 pub(super) const NO_TEXT: &str =
     "this is not a text file of up to 256 KiB in this folder; add it to the process's `files`, or to an image";
@@ -87,6 +90,19 @@ impl Sources<'_, '_> {
         let path = self.folder.path(source).filter(|_| source.starts_with('.'))?;
         let text = self.folder.mounted_text(&path).filter(|text| text.len() <= LARGEST_FILE)?;
         Some(Kind::File { text: template::literal(&text), path: (!self.folder.is_standalone).then_some(path) })
+    }
+
+    /// The file of a secret, which a fresh clone lacks. None if a config var cannot hold it.
+    pub(super) fn secret(&self, from: &Node<'_>, name: &str, source: &str, variables: &mut Variables) -> Option<Kind> {
+        if self.provided.contains_key(source) {
+            return self.file(source);
+        }
+        let path = self.folder.path(source);
+        let text = match path.as_deref().filter(|path| self.folder.exists(path)) {
+            Some(path) => Some(self.folder.mounted_text(path).filter(|text| text.len() < LONGEST_VARIABLE)?),
+            None => None,
+        };
+        Some(secrets::as_config_var(from, name, path.as_deref().unwrap_or(source), text.as_deref(), variables))
     }
 
     /// The paths, from a folder, of the files in it.

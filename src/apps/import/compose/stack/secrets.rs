@@ -1,0 +1,87 @@
+//! Keeps secret files out of the settings of a stack, and names the secrets that stay in them. Pure.
+
+use bko_base::shell;
+
+use super::member::{Kind, Member};
+use super::template;
+use super::variables::Variables;
+use crate::import::secret::is_secret;
+use crate::import::{Node, words};
+
+/// The ends of the names of files that hold nothing but keys, logins or variables.
+const SECRET_FILES: [&str; 11] = [
+    ".env",
+    ".key",
+    ".netrc",
+    ".npmrc",
+    ".pgpass",
+    "credentials",
+    "credentials.json",
+    "htpasswd",
+    "password",
+    "secret",
+    "token",
+];
+
+/// The content of a secret file at `path`, as a required config var. `text` is none if the folder lacks the file.
+pub(super) fn as_config_var(
+    from: &Node<'_>,
+    name: &str,
+    path: &str,
+    text: Option<&str>,
+    variables: &mut Variables,
+) -> Kind {
+    let name = variables.require_file(name, path);
+    from.remark(&format!(
+        "this file is secret, so a config var holds it: bko-install app config set {name}=\"$(cat {})\"",
+        shell::quote(path)
+    ));
+    // The shell drops the last line break, without which some programs refuse a key.
+    let end = if text.is_some_and(|text| text.ends_with('\n')) { "\n" } else { "" };
+    Kind::File { text: template::variable(&name) + end, path: None }
+}
+
+fn is_secret_file(path: &str, text: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+    let is_named =
+        name.starts_with(".env") || SECRET_FILES.iter().any(|end| name.trim_end_matches(".txt").ends_with(end));
+    let is_in_folder = path.split('/').rev().skip(1).any(|folder| folder.trim_start_matches('.') == "secrets");
+    let has_key = text.lines().any(|line| line.contains("-----BEGIN") && line.contains("PRIVATE KEY"));
+    has_key || ((is_named || is_in_folder) && !text.starts_with("#!"))
+}
+
+/// Whether a line such as `password: WORD`, `token = "WORD"` or `requirepass WORD` seems to have a secret.
+fn has_secret_line(text: &str) -> bool {
+    let is_quote = |letter: char| letter.is_whitespace() || "\"',;=".contains(letter);
+    text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';', '/'])).any(|line| {
+        let (name, value) = line.split_once([':', '=', ' ']).unwrap_or(("", line));
+        let value = value.trim_matches(is_quote);
+        !value.contains(['$', '(', '{']) && !value.starts_with('/') && is_secret(name.trim_matches(is_quote), value)
+    })
+}
+
+/// Replaces the secret files that a member mounts from the folder by config vars, and names its other secrets.
+pub(super) fn protect(member: &mut Member<'_, '_>, variables: &mut Variables) {
+    for mount in &mut member.mounts {
+        match &mount.kind {
+            Kind::File { text, path: Some(path) }
+                if is_secret_file(path, text) || is_secret_file(&mount.target, text) =>
+            {
+                let name = path.rsplit('/').next().unwrap_or_default();
+                mount.kind = as_config_var(&mount.from, name, path, Some(text), variables);
+            }
+            Kind::File { text, .. } if has_secret_line(&template::with_defaults(text)) => mount.from.remark(&format!(
+                "{} seems to contain a secret, and is stored in the app's settings; use a config var with `expand`",
+                mount.target
+            )),
+            _ => {}
+        }
+    }
+    for command in [&member.entrypoint, &member.command, &member.check].into_iter().flatten() {
+        let written = Vec::from_iter(command.words.iter().map(|word| template::with_defaults(word)));
+        let has_login = |word: &String| !word.contains('$') && word.contains("://") && is_secret("", word);
+        if words::has_secret(&written) || written.iter().any(has_login) {
+            command.from.remark("this seems to contain a secret, which is copied; replace it by a config var");
+        }
+    }
+}

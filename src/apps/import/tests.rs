@@ -6,6 +6,7 @@ mod exposure;
 mod proxies;
 mod secret_files;
 mod settings;
+mod unset;
 mod volumes;
 
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@ use super::super::merged::Merged;
 use super::member::{Member, Words};
 use super::template::{self, Reference};
 use super::variables::Variables;
-use crate::import::{Plan, amounts, words};
+use crate::import::{Node, Plan, amounts, words};
 
 /// Six failed checks restart an instance, which Compose never does. With this interval that takes a minute.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(10);
@@ -19,16 +19,32 @@ pub(super) fn read<'a>(key: &Merged<'a>, variables: &mut Variables) -> Option<Wo
     if let Some(written) = from.words() {
         return Some(Words { words: written.iter().map(|word| variables.expand(word)).collect(), from });
     }
-    // Compose splits the line after it has substituted the variables, so a default may be several words, or none.
-    let is_several = |default: &str| default.contains([' ', '\t', '\n', '"', '\'', '\\']);
-    let line = template::replace(&variables.expand(&from.text()?), |found| {
-        let text = template::with_defaults(found.written);
-        if is_several(found.written) || (text.is_empty() && open_quote(found.before).is_none()) {
-            return text;
-        }
-        found.written.to_owned()
-    });
+    let written = from.text()?;
+    let expanded = variables.expand(&written);
+    let line = template::replace(&expanded, |found| in_line(found, (&written, &expanded), &from, variables));
     Some(Words { words: words::split(&from, &line)?, from })
+}
+
+/// What becomes of an optional variable in a line. Compose splits the line after it has substituted the variables, so
+/// there a value may be several words or none, while a config var is always a part of exactly one.
+fn in_line(found: &Reference<'_>, (written, line): (&str, &str), from: &Node<'_>, variables: &mut Variables) -> String {
+    let (name, text) = (found.name, template::with_defaults(found.written));
+    let after = &line[found.before.len() + found.written.len()..];
+    let is_edge = |letter: Option<char>| letter.is_none_or(char::is_whitespace);
+    let is_word = is_edge(found.before.chars().last()) && is_edge(after.chars().next());
+    let vanishes = text.is_empty() && is_word && open_quote(found.before).is_none();
+    if !vanishes && !found.written.contains([' ', '\t', '\n', '"', '\'', '\\']) {
+        return found.written.to_owned();
+    }
+    let follows_option =
+        found.before.split_whitespace().last().is_some_and(|it| it.starts_with('-') && !it.contains('='));
+    let may_be_empty = [":-}", "-}"].iter().any(|end| written.contains(&format!("${{{name}{end}")));
+    if vanishes && follows_option && !may_be_empty {
+        return variables.require(name, "The value of an option in a command.");
+    }
+    let outcome = if vanishes { "is left out" } else { "has its default" };
+    from.remark(&format!("{name} is not set, so it {outcome}; a config var cannot change that, so edit the command"));
+    text
 }
 
 pub(super) fn read_check<'a>(key: &Merged<'a>, variables: &mut Variables) -> Option<Words<'a>> {
@@ -114,13 +130,14 @@ pub(super) fn write_check(member: &mut Member<'_, '_>, variables: &mut Variables
             [form, line @ ..] if form == "CMD-SHELL" && !line.is_empty() => {
                 plan.put(&from, &at("command"), in_shell(member, &line.join(" ")));
             }
-            // The image may have no shell, so defaults are written out.
+            // The image may have no shell, so defaults are written out. A variable without one needs the shell.
             [form, words @ ..] if form == "CMD" && !words.is_empty() => {
-                if words.iter().all(|word| template::plain(word).is_some()) {
-                    let words = Vec::from_iter(words.iter().map(|word| template::with_defaults(word)));
+                let words =
+                    Vec::from_iter(words.iter().map(|word| template::with_defaults_if(word, |it| !it.is_empty())));
+                if words.iter().all(|word| template::names(word).is_empty()) {
                     plan.put(&from, &at("command"), words);
                 } else {
-                    let words = Vec::from_iter(words.iter().map(|word| shell::quote(&template::with_defaults(word))));
+                    let words = Vec::from_iter(words.iter().map(|word| shell::quote(word)));
                     plan.put(&from, &at("command"), in_shell(member, &words.join(" ")));
                 }
             }

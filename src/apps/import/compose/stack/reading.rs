@@ -11,6 +11,7 @@ use super::mounts::{self, Provided};
 use super::variables::Variables;
 use super::{File, commands, coolify, template};
 use crate::import::Node;
+use crate::import::secret::is_for_secret;
 
 impl<'s, 'a> Member<'s, 'a> {
     pub(super) fn read(
@@ -80,7 +81,12 @@ impl<'s, 'a> Member<'s, 'a> {
             match value {
                 Some(value) => drop(self.env.insert(name, (from, value))),
                 None if self.env.contains_key(&name) || validate::variable(&name).is_err() => {}
-                None => from.needless("this has no value, so it stays unset, as in Compose"),
+                // An optional config var is empty until it is set, which only for a secret is surely the same as unset.
+                None if is_for_secret(&name) => {
+                    let value = variables.expand(&template::variable(&name));
+                    self.env.insert(name, (from, value));
+                }
+                None => from.remark(&format!("{name} has no value, so it stays unset; to set it, add it to `env`")),
             }
         }
     }

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 use bko_apps_core::foreign_files::{self, Format};
 
-use self::folder::{Folder, List, Load, load_text};
+use self::folder::{Folder, IsExecutable, List, Load, load_text};
 use self::node::Node;
 pub(crate) use self::note::{Note, report};
 use self::plan::{Plan, Volume};
@@ -50,6 +50,8 @@ pub(crate) struct Request<'a> {
     pub(crate) default_name: &'a str,
     /// Lists the files of a mounted folder.
     pub(crate) list: Option<List<'a>>,
+    /// Tells whether a mounted file has the executable bit.
+    pub(crate) is_executable: Option<IsExecutable<'a>>,
     /// Whether the result must work without the folder: mounted files are written into it, and nothing is built.
     pub(crate) is_standalone: bool,
 }
@@ -134,6 +136,7 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     let mut plan = Plan::new(&read);
     let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), request.service, load);
     folder.list = request.list;
+    folder.is_executable = request.is_executable;
     folder.is_standalone = request.is_standalone;
     let planned = plan_by(sources, &mut folder, &mut plan);
     folder.check()?;

@@ -1,6 +1,7 @@
 //! `app init`. Shell.
 
 use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use bko_apps_core::{root, validate};
@@ -58,6 +59,7 @@ pub(super) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
         name: name.as_deref(),
         default_name: &folder,
         list: Some(&files_below),
+        is_executable: Some(&is_executable),
         is_standalone: false,
     };
     let imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
@@ -94,6 +96,10 @@ fn load(path: &str) -> Option<io::Result<Vec<u8>>> {
     let is_missing = |error: io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
     (!Path::new(path).symlink_metadata().is_err_and(is_missing))
         .then(|| std::fs::File::open(path).and_then(file::bytes))
+}
+
+fn is_executable(path: &str) -> bool {
+    std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o100 != 0)
 }
 
 fn files_below(folder: &str) -> Vec<String> {

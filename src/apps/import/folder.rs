@@ -15,12 +15,16 @@ pub(super) type Load<'a> = &'a dyn Fn(&str) -> Option<io::Result<Vec<u8>>>;
 /// Gives the paths, from a folder, of all files below it. There are none if it is no folder.
 pub(super) type List<'a> = &'a dyn Fn(&str) -> Vec<String>;
 
+/// Tells whether the file at a path may be run.
+pub(super) type IsExecutable<'a> = &'a dyn Fn(&str) -> bool;
+
 pub(super) struct Folder<'a> {
     /// Which of several services is the app.
     pub(super) service: Option<&'a str>,
     /// The top of a second Compose file, which overrides the first.
     pub(super) overriding: Option<Node<'a>>,
     pub(super) list: Option<List<'a>>,
+    pub(super) is_executable: Option<IsExecutable<'a>>,
     /// Whether the result must work without the folder.
     pub(super) is_standalone: bool,
     /// The folder of the foreign file.
@@ -43,7 +47,16 @@ pub(super) fn relative<'p>(folder: &str, path: &'p str) -> Option<&'p str> {
 impl<'a> Folder<'a> {
     pub(super) fn of(file: &'a str, service: Option<&'a str>, load: Load<'a>) -> Self {
         let own = file.rfind('/').map_or("", |end| &file[..=end]);
-        Self { service, overriding: None, list: None, is_standalone: false, own, load, fault: OnceCell::new() }
+        Self {
+            service,
+            overriding: None,
+            list: None,
+            is_executable: None,
+            is_standalone: false,
+            own,
+            load,
+            fault: OnceCell::new(),
+        }
     }
 
     /// A path as the foreign file means it, seen from the current folder. None if it is outside of that.

@@ -3,6 +3,7 @@
 
 mod env_files;
 mod exposure;
+mod folders;
 mod proxies;
 mod secret_files;
 mod settings;

@@ -118,7 +118,7 @@ fn write(file: &File<'_, '_>, members: &mut [Member<'_, '_>], variables: &mut Va
         process::write(member, file, variables, plan);
     }
     for member in members.iter() {
-        mounts::write(member, members, plan);
+        mounts::write(member, members, file.folder, plan);
         names::write(member, members, plan);
         process::write_order(member, members, file, plan);
     }

@@ -12,7 +12,7 @@ use super::super::service::Service;
 use super::member::{Kind, Member, Mount};
 use super::variables::Variables;
 use super::{File, databases, template};
-use crate::import::{Node, Plan, Volume};
+use crate::import::{Folder, Node, Plan, Volume};
 
 /// The templates of the files that a template brings along, by the source that mounts them.
 pub(super) type Provided = BTreeMap<String, String>;
@@ -174,7 +174,7 @@ fn outermost<'m>(source: &'m str, members: &'m [Member<'_, '_>]) -> (&'m str, Op
     outer.min_by_key(|(outer, _)| outer.len()).unwrap_or((source, None))
 }
 
-pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], plan: &mut Plan) {
+pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], folder: &Folder<'_>, plan: &mut Plan) {
     for Mount { from, target, kind } in &member.mounts {
         let mut mount = json!({"path": target});
         match kind {
@@ -186,7 +186,8 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], plan: &
                     None if template::names(text).is_empty() => mount["content"] = json!(text.replace("$$", "$")),
                     None => mount = json!({"path": target, "expand": true, "content": text}),
                 }
-                if text.starts_with("#!") {
+                let has_mode = path.as_deref().zip(folder.is_executable).is_some_and(|(path, has_it)| has_it(path));
+                if has_mode || text.starts_with("#!") {
                     mount["executable"] = json!(true);
                 }
                 plan.append(from, &["processes", &member.process, "files"], mount);

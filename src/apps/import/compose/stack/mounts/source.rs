@@ -132,10 +132,17 @@ impl Sources<'_, '_> {
         }
         let mut words = [source, target].into_iter().flat_map(|path| last_part(path).split(['-', '_', '.']));
         let is_database = databases::is_database(self.service) && target.starts_with("/var/lib/");
-        if !is_read_only && (is_database || words.any(|word| DATA.contains(&word))) {
-            return vec![(target.clone(), self.volume(written))];
+        let has_settings = !names.is_empty() && (is_in(target, "/etc") || target.starts_with("/docker-entrypoint"));
+        if !is_read_only && !has_settings && (is_database || words.any(|word| DATA.contains(&word))) {
+            // A mounted file is read-only, so the files of a folder that is written to cannot be mounted.
+            let left = names.first().map(|first| {
+                let advice =
+                    format!("the files of this folder, such as {first}, do not arrive; copy them into its volume");
+                (String::new(), Kind::Lost(advice))
+            });
+            return [(target.clone(), self.volume(written))].into_iter().chain(left).collect();
         }
-        if self.service.is_built() {
+        if self.service.is_built() && !has_settings {
             return lost("this folder is not mounted; copy its files into the image, or mount a named volume");
         }
         if names.is_empty() && *is_read_only && !source.starts_with('.') {

@@ -18,6 +18,8 @@ pub const WARN: &str = "pod-security.kubernetes.io/warn";
 const ENFORCE_VERSION: &str = "pod-security.kubernetes.io/enforce-version";
 /// From this version of Kubernetes, `restricted` admits root in a user namespace. It admits no further capability.
 const RELAXED_MINOR: u32 = 35;
+/// From this version, Linux maps a tmpfs into a user namespace. `files` and `sharedMemory` are such volumes.
+const USER_NAMESPACE_KERNEL: (u32, u32) = (6, 3);
 /// The user of an image that names none.
 pub(crate) const USER: u32 = 1000;
 /// No image keeps files here that a mount would hide.
@@ -49,13 +51,22 @@ impl Offer {
     }
 }
 
-/// Whether the node's default runtime says that it has them. Nodes for other systems run no app, and do not count.
+/// Whether the node's default runtime says that it has them, and its kernel can mount every volume in one. A runtime
+/// says so on any kernel. Nodes for other systems run no app, and do not count.
 pub fn has_user_namespaces(node: &Node) -> Option<bool> {
     let system = node.metadata.labels.as_ref().and_then(|labels| labels.get("kubernetes.io/os"));
     let handlers = node.status.iter().flat_map(|status| status.runtime_handlers.iter().flatten());
     let mut default = handlers.filter(|handler| handler.name.as_deref().unwrap_or_default().is_empty());
     let has = default.any(|handler| handler.features.as_ref().is_some_and(|all| all.user_namespaces == Some(true)));
-    system.is_none_or(|system| system == "linux").then_some(has)
+    let is_recent = kernel_version(node).is_some_and(|version| version >= USER_NAMESPACE_KERNEL);
+    system.is_none_or(|system| system == "linux").then_some(has && is_recent)
+}
+
+/// The major and the minor number of a version such as `6.1.0-18-amd64`.
+fn kernel_version(node: &Node) -> Option<(u32, u32)> {
+    let text = &node.status.as_ref()?.node_info.as_ref()?.kernel_version;
+    let mut numbers = text.split(|letter: char| !letter.is_ascii_digit());
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
 /// `asked` is `build.root`. A build gives an image a user unless it needs root.
@@ -167,13 +178,27 @@ mod tests {
         }
     }
 
+    fn has(system: &str, runtime: &str, kernel: &str) -> Option<bool> {
+        let handlers = json!([{"name": runtime, "features": {"userNamespaces": true}}]);
+        let status = json!({"runtimeHandlers": handlers, "nodeInfo": {"kernelVersion": kernel}});
+        let node = json!({"metadata": {"labels": {"kubernetes.io/os": system}}, "status": status});
+        has_user_namespaces(&bko_base::json::from_value(&node).unwrap())
+    }
+
     #[test]
     fn only_the_default_runtime_of_a_linux_node_counts() {
-        let has = |system: &str, name: &str| {
-            let status = json!({"runtimeHandlers": [{"name": name, "features": {"userNamespaces": true}}]});
-            let node = json!({"metadata": {"labels": {"kubernetes.io/os": system}}, "status": status});
-            has_user_namespaces(&bko_base::json::from_value(&node).unwrap())
-        };
-        assert_eq!([has("linux", ""), has("linux", "kata"), has("windows", "")], [Some(true), Some(false), None]);
+        let found =
+            [("linux", ""), ("linux", "kata"), ("windows", "")].map(|(system, name)| has(system, name, "6.8.0"));
+        assert_eq!(found, [Some(true), Some(false), None]);
+    }
+
+    #[test]
+    fn a_kernel_before_6_3_has_no_user_namespaces() {
+        for kernel in ["6.1.0-18-amd64", "5.15.0-91-generic", "6.2.16", "4.19.112+", ""] {
+            assert_eq!(has("linux", "", kernel), Some(false), "{kernel}");
+        }
+        for kernel in ["6.3", "6.12.9+deb13-amd64", "7.0.0-rc1"] {
+            assert_eq!(has("linux", "", kernel), Some(true), "{kernel}");
+        }
     }
 }

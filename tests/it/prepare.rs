@@ -105,6 +105,7 @@ fn a_new_server_gets_what_the_dry_run_printed_and_a_second_run_changes_nothing()
     let kubelet = json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
         "systemReserved": {"memory": "768Mi"}, "singleProcessOOMKill": true,
+        "podPidsLimit": 4096, "kubeReserved": {"pid": "2048"},
         "imageGCHighThresholdPercent": 65, "imageGCLowThresholdPercent": 55,
         "evictionMinimumReclaim": {"imagefs.available": "1%", "nodefs.available": "1%"},
     });
@@ -183,7 +184,7 @@ fn the_data_folder_is_found_wherever_k3s_would_find_it() {
 fn the_settings_and_files_of_the_user_are_kept() {
     let host = Host::with_k3s("k3s", &["server", "--kubelet-arg", "image-gc-low-threshold=70"]);
     let reserved = format!("{KIND}kubeReserved:\n  memory: 1Gi\nevictionMinimumReclaim:\n  nodefs.available: 1Gi\n");
-    let oom_kill = format!("{KIND}singleProcessOOMKill: false\n");
+    let oom_kill = format!("{KIND}singleProcessOOMKill: false\npodPidsLimit: -1\nsystemReserved: {{pid: '500'}}\n");
     let own = [
         (CONFIG, "token: canary\nkubelet-arg: [config=/etc/kubelet.yaml]\n"),
         ("etc/kubelet.yaml", reserved.as_str()),

@@ -64,7 +64,7 @@ pub(crate) fn kubelet(node: &Value, config: Option<&Value>) -> Vec<Finding> {
         findings.push(missing("reserves no memory for k3s (systemReserved), so pods can use all memory"));
     }
     let Some(config) = config else {
-        let message = format!("the kubelet of node {name} does not show its image thresholds and singleProcessOOMKill");
+        let message = format!("the kubelet of node {name} does not show its image thresholds and its limits for pods");
         findings.push(
             KUBELET.warn(message, "check again while the node is running, with the permission `get nodes/proxy`"),
         );
@@ -79,9 +79,12 @@ pub(crate) fn kubelet(node: &Value, config: Option<&Value>) -> Vec<Finding> {
     if config["singleProcessOOMKill"] != true {
         findings.push(missing("lacks singleProcessOOMKill, so on cgroup v2 a whole container dies when out of memory"));
     }
+    if config["podPidsLimit"].as_i64().is_none_or(|limit| limit <= 0) {
+        findings.push(missing("has no podPidsLimit, so one app can use up the processes of the whole node"));
+    }
     if findings.is_empty() {
-        findings
-            .push(KUBELET.ok(format!("node {name} has reserved memory, image thresholds and singleProcessOOMKill")));
+        let settings = "reserved memory, image thresholds, singleProcessOOMKill and podPidsLimit";
+        findings.push(KUBELET.ok(format!("node {name} has {settings}")));
     }
     findings
 }
@@ -179,11 +182,13 @@ XPvLxaWz+hLZ/pGqUUJmLuDh1QI=
     #[test]
     fn each_missing_setting_of_the_kubelet_is_a_warning() {
         let mut node = node("2", "4Gi", "40Gi");
-        let stock = json!({"imageGCHighThresholdPercent": 85});
-        assert_warns(&kubelet(&node, Some(&stock)), &["systemReserved", "85%", "singleProcessOOMKill"]);
+        let stock = json!({"imageGCHighThresholdPercent": 85, "podPidsLimit": -1});
+        assert_warns(&kubelet(&node, Some(&stock)), &["systemReserved", "85%", "singleProcessOOMKill", "podPidsLimit"]);
         for key in ["systemReserved", "kubeReserved"] {
-            let config =
-                json!({"imageGCHighThresholdPercent": 65, "singleProcessOOMKill": true, key: {"memory": "1Gi"}});
+            let config = json!({
+                "imageGCHighThresholdPercent": 65, "singleProcessOOMKill": true, "podPidsLimit": 4096,
+                key: {"memory": "1Gi"},
+            });
             assert_warns(&kubelet(&node, Some(&config)), &[]);
         }
         assert_warns(&kubelet(&node, None), &["systemReserved", "does not show"]);

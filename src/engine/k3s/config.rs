@@ -38,6 +38,8 @@ pub(crate) struct UserSettings {
     pub(crate) image_thresholds: Option<String>,
     pub(crate) minimum_reclaim: Option<String>,
     pub(crate) oom_kill: Option<String>,
+    pub(crate) process_limit: Option<String>,
+    pub(crate) reserved_processes: Option<String>,
     /// The values of the user's image thresholds, in percent.
     pub(crate) high_threshold: Option<u64>,
     pub(crate) low_threshold: Option<u64>,
@@ -86,6 +88,9 @@ impl Config {
         flags.sort_by_key(|flag| (flag.0 != "config", flag.0 != "config-dir"));
         for (name, value) in flags {
             let source = Some(format!("the kubelet-arg {name}"));
+            if ["system-reserved", "kube-reserved"].contains(&name) && value.contains("pid=") {
+                settings.reserved_processes.clone_from(&source);
+            }
             match name {
                 "config" => settings.read_file(files, value)?,
                 "config-dir" => settings.read_folder(files, value)?,
@@ -97,6 +102,7 @@ impl Config {
                     settings.image_thresholds = source;
                     settings.low_threshold = value.parse().ok();
                 }
+                "pod-max-pids" => settings.process_limit = source,
                 "eviction-minimum-reclaim" => settings.minimum_reclaim = source,
                 "system-reserved" | "kube-reserved" if value.contains("memory=") => settings.reserved_memory = source,
                 "system-reserved" => settings.flag_omits_memory = true,
@@ -145,6 +151,12 @@ impl UserSettings {
         }
         if sets(&["/singleProcessOOMKill"]) {
             self.oom_kill = Some(path.to_owned());
+        }
+        if sets(&["/podPidsLimit"]) {
+            self.process_limit = Some(path.to_owned());
+        }
+        if sets(&["/systemReserved/pid", "/kubeReserved/pid"]) {
+            self.reserved_processes = Some(path.to_owned());
         }
         Ok(())
     }

@@ -25,6 +25,12 @@ const IMAGE_THRESHOLDS: &str = "imageGCHighThresholdPercent: 65\nimageGCLowThres
 /// With k3s's own 10%, a disk that has once reached 95% admits no pod until it is back at 85%, although apps may fill 90%.
 const MINIMUM_RECLAIM: &str = "evictionMinimumReclaim:\n  imagefs.available: 1%\n  nodefs.available: 1%\n";
 
+/// The processes and threads of one pod. Without a limit, a pod that leaks them leaves none for the others.
+const PROCESS_LIMIT: &str = "podPidsLimit: 4096\n";
+
+/// Many pods at their limits must still leave process IDs to k3s and the operating system.
+const RESERVED_PROCESSES: &str = "kubeReserved:\n  pid: \"2048\"\n";
+
 /// The kubelet's own low threshold. It refuses to start unless the high one is above the low one.
 const DEFAULT_LOW_THRESHOLD: u64 = 80;
 
@@ -141,6 +147,8 @@ impl Plan {
             ("image thresholds", user.image_thresholds, IMAGE_THRESHOLDS),
             ("evictionMinimumReclaim", user.minimum_reclaim, MINIMUM_RECLAIM),
             ("singleProcessOOMKill", user.oom_kill, "singleProcessOOMKill: true\n"),
+            ("podPidsLimit", user.process_limit, PROCESS_LIMIT),
+            ("reserved process IDs", user.reserved_processes, RESERVED_PROCESSES),
         ] {
             match source {
                 Some(source) => self.notes.push(format!("{name}: your setting in {source} is kept")),

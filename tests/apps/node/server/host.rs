@@ -8,7 +8,8 @@ use super::page;
 use crate::world::{World, mentions, write};
 
 const IMAGES: &str = "k3s ctr images";
-const KUBELET_SETTINGS: [&str; 3] = ["systemReserved", "imageGCHighThresholdPercent", "singleProcessOOMKill"];
+const KUBELET_SETTINGS: [&str; 4] =
+    ["systemReserved", "imageGCHighThresholdPercent", "singleProcessOOMKill", "podPidsLimit"];
 
 /// For a stock k3s. The running kubelet shows that it has taken the settings.
 pub(super) async fn prepare_adds_what_check_misses(world: &World) -> Result<()> {
@@ -19,7 +20,7 @@ pub(super) async fn prepare_adds_what_check_misses(world: &World) -> Result<()> 
     world.prepare_server().await?;
     let running = world.get("/api/v1/nodes/node1/proxy/configz").await?;
     let found = json!(KUBELET_SETTINGS.map(|name| &running["kubeletconfig"][name]));
-    ensure!(found == json!([{"memory": "768Mi"}, 65, true]), "{found}");
+    ensure!(found == json!([{"memory": "768Mi"}, 65, true, 4096]), "{found}");
     ensure!(running["kubeletconfig"]["evictionMinimumReclaim"]["nodefs.available"] == "1%", "{running}");
     let again = world.sh("", "bko-install cluster prepare").await?;
     ensure!(again.contains("nothing to change") && !again.contains("next: restart"), "{again}");

@@ -6,6 +6,7 @@ pub mod addons;
 pub mod exits;
 pub mod releases;
 pub mod router;
+pub mod stops;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;

@@ -5,6 +5,7 @@
 //! | this file | the sources that all projects share, and the log of an add-on's server |
 //! | `exits` | crashes, evictions and cron runs, from the status of pods |
 //! | `releases` | the start and the result of each release, from one watch of the whole cluster |
+//! | `stops` | that an app was stopped for the disk and has started again, from the watch of all Apps |
 //! | `edge`, `router` | failed and slow requests, from one stream for each pod of the edge |
 //!
 //! Each source stores what it has sent as a [`Position`], so that a restart repeats no line. Its keys have a `/`,
@@ -14,6 +15,7 @@ mod edge;
 mod exits;
 mod releases;
 mod router;
+mod stops;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +29,7 @@ use kube::Client;
 
 use self::edge::EdgeLog;
 use self::releases::Releases;
+use self::stops::Stops;
 use crate::position::{Mark, Origin, Position, Positions};
 use crate::reader::{Drain, Reader};
 
@@ -37,6 +40,7 @@ pub(crate) struct Sources {
     client: Client,
     requests: Requests,
     releases: Releases,
+    pub(crate) stops: Stops,
     /// None if apps are not behind the platform's own edge.
     edge: Option<EdgeLog>,
 }
@@ -44,7 +48,13 @@ pub(crate) struct Sources {
 impl Sources {
     pub(crate) fn new(client: Client, has_edge: bool) -> Arc<Self> {
         let requests = Requests::new(client.clone(), project::FORWARDER);
-        Arc::new(Self { client, requests, releases: Releases::new(), edge: has_edge.then(EdgeLog::new) })
+        Arc::new(Self {
+            client,
+            requests,
+            releases: Releases::new(),
+            stops: Stops::default(),
+            edge: has_edge.then(EdgeLog::new),
+        })
     }
 
     /// Reads the shared sources for as long as it is polled.
@@ -88,7 +98,7 @@ pub(crate) async fn follow_project(drain: &Drain, stored: &Positions) {
             router::follow(drain, edge, stored).await;
         }
     };
-    tokio::join!(sources.releases.follow(drain, stored), requests);
+    tokio::join!(sources.releases.follow(drain, stored), sources.stops.follow(drain, stored), requests);
 }
 
 /// Sends the log of one pod and the lines about it, until the pod is gone. Returns the pod's UID.

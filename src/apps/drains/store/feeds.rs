@@ -36,6 +36,7 @@ pub(crate) async fn run(forwarder: &Forwarder, tasks: &TaskTracker) {
         let mut running = BTreeMap::<String, AbortOnDropHandle<()>>::new();
         loop {
             changed.notified().await;
+            sources.stops.update(&apps.all());
             let current = Vec::from_iter(apps.all().into_iter().filter_map(|app| identify(&app)));
             store.apps.store(current.len() as u64, Ordering::Relaxed);
             running.retain(|uid, _| current.iter().any(|app| app.uid == *uid));

@@ -85,6 +85,8 @@ async fn is_explained(world: &World) -> Result<()> {
         outcomes.push(mentions(&printed, &[OPEN]));
     }
     all(outcomes)?;
+    let log = "bko-install app logs --grep '[platform]' -a shop";
+    within(2, "the log has the stop", async || mentions(&world.sh("", log).await?, &["Stopped: ", OPEN])).await?;
     let usage = read_json(world, "cluster usage").await?;
     let volume = items(&usage["items"]).iter().find(|item| item["kind"] == "volumes").context("no volume")?;
     ensure!(volume["project"] == APP && volume["diskBytes"].as_u64() > Some(SIZE_BYTES), "{usage}");

@@ -200,20 +200,17 @@ async fn calm_pages_name_what_an_app_would_lose_or_ignore(cluster: Arc<Cluster>)
     let browser = console.cookie_of(&console.visitor("wanda").await?)?;
     console.grant("wanda", "viewer", "warned").await?;
     project.put("Redis", "cache", json!({"spec": {}})).await?;
-    project.put("Volume", "data", json!({"spec": {"size": "1Gi"}})).await?;
-    let processes = json!({
-        "web": {"volumes": [{"name": "data", "path": "/data"}]}, "copy": {"command": ["/copy"], "schedule": "@yearly"},
-    });
-    project.deploy(json!({"bindings": [{"kind": "Redis", "name": "cache"}], "processes": processes})).await?;
+    let env = json!([{"name": "REDIS_HOST", "value": "elsewhere"}]);
+    project.deploy(json!({"bindings": [{"kind": "Redis", "name": "cache"}], "env": env})).await?;
     project.release_is(2, "Live").await?;
 
     let pasted = json!({"dotenv": "REDIS_URL=canary-config-var"});
     let answer = console.admin.send("POST /api/projects/warned/secrets/import", pasted).await?;
     mentions(text(&answer["warnings"][0]), &["Redis cache overrides the config var REDIS_URL"])?;
     project.reaches("Running").await?;
-    let (hidden, unsaved) = ("REDIS_URL</code> has no effect", "The schedule copy runs without the volume");
+    let (hidden, of_env) = ("REDIS_URL</code> has no effect", "overrides REDIS_HOST");
     let change = format!("/changes/{}", text(&answer["handle"]));
-    for (page, parts) in [("", &[unsaved][..]), ("/config", &[hidden]), (&change, &[hidden, unsaved])] {
+    for (page, parts) in [("", &[of_env][..]), ("/config", &[hidden]), (&change, &[hidden, of_env])] {
         let shown = browser.call(&format!("GET /ui/apps/warned{page}"), Value::Null).await?;
         console.explained(mentions(&shown.body, parts))?;
     }

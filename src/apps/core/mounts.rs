@@ -1,5 +1,8 @@
 //! Finds volumes that would stay empty, because the platform has moved the folder that they are meant to keep. Pure.
 
+pub(crate) mod image_volumes;
+pub(crate) mod inherited;
+
 use std::path::Path;
 
 use crate::api::{Mount, Process, ReleaseSpec};
@@ -7,7 +10,7 @@ use crate::root;
 use crate::validate::Problem;
 
 /// The reason of a release that is refused for such a volume.
-pub(crate) const MISPLACED: &str = "VolumeMisplaced";
+const MISPLACED: &str = "VolumeMisplaced";
 /// Where buildpacks put the app.
 pub const WORKSPACE: &str = "/workspace";
 const ROOT_HOME: &str = "/root";
@@ -46,16 +49,18 @@ pub fn names_path(text: &str, path: &str) -> bool {
         .any(|(at, _)| !text[..at].ends_with(is_in_name) && !text[at + path.len()..].starts_with(is_in_name))
 }
 
-/// One sentence for each misplaced volume of an existing release, with the fix.
+/// One sentence, with the fix, for each folder whose files a release loses. Such a release comes from an earlier
+/// version, or has the images of one that does.
 pub fn warnings(release: &ReleaseSpec) -> Vec<String> {
     // The variables are not known here, and outside of a checkout one of them most likely names the path.
     let is_likely = |(mount, cause): &(&Mount, Cause<'_>)| {
         *cause != Cause::AppMoved || RENDER_CHECKOUTS.iter().any(|folder| Path::new(&mount.path).starts_with(folder))
     };
-    misplaced(release).filter(is_likely).map(|(mount, cause)| explain(&release.app, mount, cause)).collect()
+    let explained = misplaced(release).filter(is_likely).map(|(mount, cause)| explain(&release.app, mount, cause));
+    explained.chain(image_volumes::warnings(release)).collect()
 }
 
-/// Refuses a new release with a misplaced volume. `values` are those of its variables.
+/// Refuses a new release with a misplaced or a missing volume. `values` are those of its variables.
 ///
 /// An app that has the mount already must still be able to restart, and to get new variables and credentials. Its
 /// next image is refused only for a volume in the home of root, where the loss is certain.
@@ -77,7 +82,12 @@ pub(crate) fn check(
             return Err(Problem::new(MISPLACED, explain(app, mount, cause)));
         }
     }
-    Ok(())
+    image_volumes::check(new, latest)
+}
+
+/// Whether a release was refused by [`check`].
+pub(crate) fn is_refusal(problem: &Problem) -> bool {
+    [MISPLACED, image_volumes::UNMOUNTED].contains(&problem.reason)
 }
 
 fn mounts(release: &ReleaseSpec) -> impl Iterator<Item = (&Process, &Mount)> {

@@ -36,6 +36,7 @@ mod openness;
 mod order;
 mod own_address;
 mod pass;
+mod pod_defaults;
 mod policy_wait;
 mod prestart;
 mod priorities;

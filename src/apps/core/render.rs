@@ -9,7 +9,7 @@ mod edge;
 mod entrances;
 mod identity;
 mod network;
-mod one_off_as;
+mod one_off;
 mod own_settings;
 mod probe;
 mod process;
@@ -31,14 +31,15 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::Resource;
 pub(crate) use network::{policies, route, service};
-pub use one_off_as::one_off_as;
+pub use one_off::{OneOff, mounting_node, on_node, one_off};
 pub(crate) use own_settings::{app_variable, secret_entries};
-pub use process::one_off;
-pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, instances, release_job, single_run};
+pub(crate) use process::{
+    Pace, autoscaler, budget, cron_job, deployment, has_same_pods, instances, release_job, single_run,
+};
 pub(crate) use standby::{standby_job, standby_order};
 #[doc(hidden)]
 pub use volume_owner::as_owner_of;
-pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, sharers};
+pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, neighbours, withhold};
 
 use crate::api::{MANAGER, Resources, label};
 use crate::quantity;

@@ -1,11 +1,12 @@
 //! A pod of the live release that runs one command. Shell.
 
 pub(crate) mod attend;
+mod volumes;
 mod waiting;
 
 use bko_apps_core::api::{App, Release, ReleaseSpec, annotation};
 use bko_apps_core::priority::Rank;
-use bko_apps_core::render;
+use bko_apps_core::render::{self, OneOff};
 use bko_apps_core::validate::WEB;
 use bko_base::printable;
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -99,10 +100,13 @@ async fn create_as(
     command: &[String],
     input: Input,
 ) -> Outcome<(String, Vec<String>)> {
-    let of_process = process.and_then(|name| render::one_off_as(release, name, command.to_vec()));
-    let mut pod = of_process.unwrap_or_else(|| render::one_off(release, command.to_vec()));
+    let one_off = OneOff::new(release, process);
+    let mut pod = one_off.pod(command.to_vec());
     // Whoever may not read the settings may still run a command.
     let config = ctx.config().await.ok();
+    if let Some(spec) = &mut pod.spec {
+        volumes::join(ctx, &one_off, spec, config.as_ref()).await?;
+    }
     if let (Some(spec), Some(config)) = (&mut pod.spec, &config) {
         render::await_addons(spec, release, config);
         let is_preview = bko_apps_core::preview::parent(&ctx.app().await?.metadata).is_some();

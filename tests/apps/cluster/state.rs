@@ -10,7 +10,7 @@ use crate::developer::Developer;
 use crate::fixture::push_config;
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(calm_verbs_name_a_hidden_variable), test!(calm_verbs_name_files_that_nobody_keeps)]
+    vec![test!(calm_verbs_name_a_hidden_variable), test!(a_deploy_that_would_lose_files_is_refused)]
 }
 
 async fn says(developer: &Developer, words: &str, parts: &[&str]) -> Result<String> {
@@ -51,29 +51,23 @@ async fn calm_verbs_name_a_hidden_variable(cluster: Arc<Cluster>) -> Result<()> 
     says(&developer, "attach cache", &[HIDES, ENV]).await.map(drop)
 }
 
-async fn calm_verbs_name_files_that_nobody_keeps(cluster: Arc<Cluster>) -> Result<()> {
-    const VOLUME: &str = "warning: the image declares VOLUME /data, but no volume";
-    const SCHEDULE: &str = "warning: the schedule copy runs without the volume \"data\" (/data)";
+async fn a_deploy_that_would_lose_files_is_refused(cluster: Arc<Cluster>) -> Result<()> {
     let developer = Developer::of(&cluster, "unsaved").await?;
-    let (public, file) = (&developer.project.platform.public, format!("{ROOT}/unsaved.yaml"));
-    let repository = format!("{}/unsaved", public.prefix());
+    let (project, file) = (&developer.project, format!("{ROOT}/unsaved.yaml"));
+    let repository = format!("{}/unsaved", project.platform.public.prefix());
     let config = json!({"User": "1000", "Cmd": ["/serve"], "Volumes": {"/data": {}}});
-    push_config(public, &repository, "1", "amd64", config).await?;
-    says(&developer, &format!("deploy --image {repository}:1"), &[VOLUME]).await?;
-    says(&developer, "info", &[VOLUME]).await?;
-    ensure!(!says(&developer, "config set A=1", &[]).await?.contains("warning"), "every change repeats it");
+    push_config(&project.platform.public, &repository, "1", "amd64", config).await?;
+    let refusal = process::combined_output(developer.command(&format!("deploy --image {repository}:1"))?).await;
+    let refusal = refusal.map_or_else(|error| format!("{error:#}"), |_| String::new());
+    ensure!(refusal.contains("declares VOLUME /data") && refusal.contains("web.temporaryFolders"), "{refusal}");
 
     developer.app("volumes create data --size 1Gi --no-wait").await?;
-    let (mount, deploy) =
-        ("volumes: [{name: data, path: /data}]", format!("deploy --file {file} --image {repository}:1"));
-    let processes = |own: &str| {
-        format!("processes:\n  web: {{{mount}}}\n  copy: {{command: [/copy], schedule: '@yearly', {own}}}\n")
-    };
-    std::fs::write(&file, processes(""))?;
-    ensure!(!says(&developer, &deploy, &[SCHEDULE]).await?.contains("VOLUME"));
-    says(&developer, "info", &[SCHEDULE]).await?;
-    std::fs::write(&file, processes(mount))?;
-    let refusal = says(&developer, &deploy, &[]).await.map_or_else(|error| format!("{error:#}"), |_| String::new());
-    ensure!(refusal.contains("--shared"), "{refusal}");
+    let processes = "web: {volumes: [{name: data, path: /data}]}, copy: {command: [/copy], schedule: '@yearly'}";
+    std::fs::write(&file, format!("processes: {{{processes}}}\n"))?;
+    let printed = says(&developer, &format!("deploy --file {file} --image {repository}:1"), &[]).await?;
+    ensure!(!printed.contains("VOLUME") && !printed.contains("without the volume"), "{printed}");
+    let cron_job = project.get("CronJob", "unsaved-copy").await?;
+    let pod = &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"];
+    ensure!(pod["volumes"][0]["persistentVolumeClaim"]["claimName"] == "vol-data", "{pod}");
     Ok(())
 }

@@ -2,6 +2,8 @@
 
 #[path = "../cluster/calm/screen.rs"]
 mod screen;
+#[path = "sqlite_user.rs"]
+mod sqlite_user;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -50,6 +52,7 @@ async fn story(world: &World) -> Result<()> {
         world.stage("the rows are in PostgreSQL", has_rows(world)).await,
         world.stage("a session outlasts a restart", restarts(world, &browser)).await,
         world.stage("a variable is made of the database's", derives(world)).await,
+        world.stage("a one-off command creates a user in SQLite", sqlite_user::story(world)).await,
     ])
 }
 

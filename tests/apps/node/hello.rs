@@ -27,7 +27,6 @@ pub(crate) async fn create(world: &World) -> Result<()> {
 pub(crate) async fn first_deploy(world: &World) -> Result<()> {
     let printed = world.guide("app deploy\nbko-install app info").await?;
     mentions(&printed, &["v1", "web", "worker", "https://"])?;
-    ensure!(!printed.contains("runs without the volume"), "{printed}");
     let build = one_image_everywhere(world, 1).await?;
     ensure!(build["status"]["cachedSteps"].is_null(), "{build}");
     let address = format!("{}:80", world.address(NAMESPACE, "hello-web").await?);
@@ -124,6 +123,8 @@ async fn everyday_verbs(world: &World) -> Result<()> {
     ensure!(runs(world, &live(world).await?).await?.len() == 2, "scale has ended before its instances were there");
     mentions(&world.guide("app logs").await?, &["hello-web-", "started as hello-worker-", "COPY message.txt"])?;
     mentions(&world.guide("app run").await?, &["Hello from a release."])?;
+    let script = "bko-install app run -- 'echo by hand >/data/note'; bko-install app shell worker -- cat /data/note";
+    mentions(&world.sh(APP, script).await?, &["by hand\n"])?;
     world.exits(7, APP, "bko-install app run -- sh -c 'exit 7'").await.map(drop)
 }
 

@@ -43,6 +43,8 @@ sections:
       VolumeMissing: A process mounts a volume that does not exist. Run `app volumes create NAME --size 1Gi`.
       VolumeMisplaced: >-
         The program would not write to a volume, because its home or its folder is elsewhere. The message has the fix.
+      VolumeUnmounted: >-
+        The image declares a `VOLUME` whose files would be lost. Mount a volume there, or add it to `temporaryFolders`.
       VolumeZone: A process can only mount volumes of one zone.
       WaitingForData, DataMissing: A volume is still being filled from its backup, or could not be filled.
       StoppedForDisk: The app's data exceeds its size on a [nearly full disk](../apps/server.md#when-the-disk-is-full).

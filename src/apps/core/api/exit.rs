@@ -7,10 +7,12 @@ use kube_core::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::label;
+use super::{EPHEMERAL_STORAGE, label};
 
 pub(crate) const OUT_OF_MEMORY: &str = "OOMKilled";
 const EVICTED: &str = "Evicted";
+/// Parts of the kubelet's messages for a pod and for a container above its limit. It sets no field for this cause.
+const OVER_LIMIT: [&str; 2] = ["ephemeral local storage usage exceeds", "exceeded its local ephemeral storage limit"];
 /// A runtime reports a process that a signal has killed with this exit code plus the signal's number.
 const SIGNAL_BASE: i32 = 128;
 /// Linux's signals 1 to 15, which have the same numbers on amd64 and arm64.
@@ -41,6 +43,9 @@ pub struct InstanceExit {
     /// The instance's memory limit, if it ran out of memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_limit: Option<String>,
+    /// The instance's limit for temporary files, if it was stopped for exceeding that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub temporary_size: Option<String>,
     /// The cause for people, such as `exited with code 3`.
     pub message: String,
 }
@@ -48,6 +53,9 @@ pub struct InstanceExit {
 impl InstanceExit {
     /// The last exit of a pod's container. An exit that follows the pod's deletion was asked for, and does not count.
     pub fn last_of(pod: &Pod) -> Option<Self> {
+        if let Some(exit) = Self::for_temporary_files(pod) {
+            return Some(exit);
+        }
         let status = pod.status.as_ref()?;
         let container = status.container_statuses.as_ref()?.first()?;
         // The timestamp is the end of the grace period.
@@ -71,7 +79,40 @@ impl InstanceExit {
         };
         let process = pod.labels().get(label::PROCESS)?.clone();
         let release = pod.labels().get(label::RELEASE).and_then(|number| number.parse().ok());
-        Some(Self { process, pod: pod.name_any(), release, at, reason, exit_code, signal, memory_limit, message })
+        let (pod, temporary_size) = (pod.name_any(), None);
+        Some(Self { process, pod, release, at, reason, exit_code, signal, memory_limit, temporary_size, message })
+    }
+
+    /// The exit of a pod that its node has evicted for exceeding its limit for temporary files.
+    pub fn for_temporary_files(pod: &Pod) -> Option<Self> {
+        let status = pod.status.as_ref().filter(|status| status.reason.as_deref() == Some(EVICTED))?;
+        let said = status.message.as_deref()?;
+        let limit = limit(pod, EPHEMERAL_STORAGE).filter(|_| OVER_LIMIT.iter().any(|words| said.contains(words)))?;
+        let container = status.container_statuses.iter().flatten().next();
+        let exit = container.and_then(|container| container.state.as_ref()?.terminated.as_ref());
+        // The kubelet often deletes the container before it has read its exit.
+        let changed = status.conditions.iter().flatten().filter_map(|one| one.last_transition_time.clone()).max();
+        let exit_code = exit.map_or(SIGNAL_BASE + 9, |exit| exit.exit_code);
+        Some(Self {
+            process: pod.labels().get(label::PROCESS)?.clone(),
+            pod: pod.name_any(),
+            release: pod.labels().get(label::RELEASE).and_then(|number| number.parse().ok()),
+            at: exit.and_then(|exit| exit.finished_at.clone()).or(changed).or(status.start_time.clone())?,
+            reason: EVICTED.to_owned(),
+            exit_code,
+            signal: signal(exit_code),
+            memory_limit: None,
+            message: format!("was stopped for too many temporary files (limit {limit})"),
+            temporary_size: Some(limit),
+        })
+    }
+
+    /// What helps a process that writes more temporary files than it may.
+    pub fn temporary_files_hint(process: &str) -> String {
+        format!(
+            "delete files that are no longer needed, write large ones to a volume, or raise \
+             processes.{process}.temporarySize in shpyrd.yaml"
+        )
     }
 
     /// Whether the kernel killed the instance for lack of memory.
@@ -89,8 +130,12 @@ pub(crate) fn reason(exit: &ContainerStateTerminated) -> String {
 }
 
 pub(crate) fn memory_limit(pod: &Pod) -> Option<String> {
+    limit(pod, "memory")
+}
+
+fn limit(pod: &Pod, resource: &str) -> Option<String> {
     let limits = pod.spec.as_ref()?.containers.first()?.resources.as_ref()?.limits.as_ref()?;
-    Some(limits.get("memory")?.0.clone())
+    Some(limits.get(resource)?.0.clone())
 }
 
 pub(crate) fn signal(exit_code: i32) -> Option<String> {
@@ -142,6 +187,24 @@ mod tests {
         let mut evicted = pod(terminated("Error", 137), terminated("Error", 3));
         evicted["status"]["reason"] = json!("Evicted");
         assert_eq!(message(&evicted).unwrap(), "was evicted from its node");
+    }
+
+    #[test]
+    fn an_eviction_for_temporary_files_names_their_limit_even_without_the_time_of_an_exit() {
+        let mut evicted = pod(json!({"terminated": {"reason": "ContainerStatusUnknown", "exitCode": 137}}), json!({}));
+        evicted["spec"]["containers"][0]["resources"]["limits"]["ephemeral-storage"] = json!("2Gi");
+        evicted["status"]["reason"] = json!("Evicted");
+        evicted["status"]["conditions"] =
+            json!([{"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:01:00Z"}]);
+        for (said, is_over_limit) in [
+            ("Pod ephemeral local storage usage exceeds the total limit of containers 2Gi. ", true),
+            ("Container web exceeded its local ephemeral storage limit \"2Gi\". ", true),
+            ("The node was low on resource: ephemeral-storage. ", false),
+        ] {
+            evicted["status"]["message"] = json!(said);
+            let want = is_over_limit.then_some("was stopped for too many temporary files (limit 2Gi)");
+            assert_eq!(message(&evicted).as_deref(), want, "{said}");
+        }
     }
 
     #[test]

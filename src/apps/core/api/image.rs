@@ -27,7 +27,7 @@ pub struct ImageConfig {
     /// The TCP ports of `EXPOSE`, the lowest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed: Vec<i32>,
-    /// The folders of `VOLUME`, without those for temporary files.
+    /// The folders of `VOLUME`, without the system's own, such as `/run`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,
     /// Its `ENTRYPOINT`.

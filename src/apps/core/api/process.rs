@@ -10,6 +10,10 @@ use super::{DURATION, MountedFile, PublicPort, Site, is_default};
 
 /// The condition of an App that says whether its processes with `autoscale` follow their load.
 pub const AUTOSCALING: &str = "Autoscaling";
+/// Kubernetes' name for the files of a pod outside its volumes.
+pub const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
+/// The default of `temporarySize`.
+pub const TEMPORARY_SIZE: &str = "2Gi";
 /// The process types that an App may name.
 #[doc(hidden)]
 pub const MOST_PROCESS_TYPES: usize = 64;
@@ -85,6 +89,16 @@ pub struct Process {
     /// The size of `/dev/shm`, such as `256Mi`. It counts toward the memory of an instance. Default: `64Mi`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_memory: Option<String>,
+    /// Folders whose files may be lost, although the image declares them as `VOLUME`. A release command or a cron job
+    /// does not get the volumes that other processes mount there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub temporary_folders: Vec<String>,
+    /// How much an instance may write outside its volumes before it is replaced, such as `8Gi`. Default: `2Gi`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub temporary_size: Option<String>,
+    /// The host name that its instances see. Default: its type for a stock server with a volume, or else the pod's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
     /// Further host names by which the project's other processes reach it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub host_names: Vec<String>,
@@ -100,6 +114,18 @@ pub struct Process {
     /// Its public TCP and UDP ports. Each needs an administrator's grant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub public_ports: Vec<PublicPort>,
+}
+
+/// What a release gives the pods of a process type where its settings say nothing.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PodDefaults {
+    /// The host name. Without one, it is the pod's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
+    /// The limit for temporary files. Without one, a limit range of the project sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub temporary_size: Option<String>,
 }
 
 /// What a process speaks on its port.

@@ -8,7 +8,9 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AppSpec, Binding, DefaultEnv, Image, Process, ResolvedProcess, Rollout, RunAs, annotation, is_default};
+use super::{
+    AppSpec, Binding, DefaultEnv, Image, PodDefaults, Process, ResolvedProcess, Rollout, RunAs, annotation, is_default,
+};
 
 /// What runs. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -42,6 +44,9 @@ pub struct ReleaseSpec {
     /// What is resolved for the process types that have their own image, variables, user or files.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub resolved: BTreeMap<String, ResolvedProcess>,
+    /// The defaults of each process type. One that has no entry keeps the pods that an earlier version gave it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pod_defaults: BTreeMap<String, PodDefaults>,
     /// The Secret with its environment.
     pub env_secret: String,
     /// A keyed hash of that environment.

@@ -10,8 +10,8 @@ use crate::command::{self, SHELL};
 const MOST_PORTS: usize = 64;
 const MOST_VOLUMES: usize = 16;
 const LONGEST_FOLDER: usize = 200;
-/// Nobody expects these to be kept.
-const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/var/run"];
+/// These hold no data, and are left to the container runtime.
+const RUNTIME_FOLDERS: [&str; 4] = ["/run", "/var/run", "/dev/shm", "/sys/fs/cgroup"];
 
 pub(super) fn read(config: &RunConfig) -> ImageConfig {
     let port = |text: &str| text.parse::<u16>().ok().filter(|port| *port > 0).map(i32::from);
@@ -35,7 +35,7 @@ pub(super) fn read(config: &RunConfig) -> ImageConfig {
 fn volumes(config: &RunConfig) -> Vec<String> {
     let declared = config.volumes.keys();
     let folders = declared.map(|folder| format!("/{}", printable::line(folder, LONGEST_FOLDER).trim_matches('/')));
-    folders.filter(|folder| !TEMPORARY.contains(&folder.as_str())).take(MOST_VOLUMES).collect()
+    folders.filter(|folder| !RUNTIME_FOLDERS.contains(&folder.as_str())).take(MOST_VOLUMES).collect()
 }
 
 /// Times are in nanoseconds, and 0 means Docker's default. A start may take as long as Docker needs to say `unhealthy`.

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerS
 
 use super::{PLATFORM, end_of_second};
 use crate::api::exit::{OUT_OF_MEMORY, memory_limit, reason, signal};
-use crate::api::label;
+use crate::api::{InstanceExit, label};
 
 /// The most characters that are quoted from a message of Kubernetes.
 const LONGEST_QUOTE: usize = 300;
@@ -220,6 +220,9 @@ fn result(pod: &Pod, kind: Kind) -> Option<Note> {
 
 /// A pod that its node, a drain of that node or the scheduler has removed.
 fn eviction(pod: &Pod, kind: Kind) -> Option<Note> {
+    if let Some(exit) = InstanceExit::for_temporary_files(pod) {
+        return Some(Note::new(LAST, end_of_second(exit.at.0), &format!("{} {}", kind.subject(), exit.message)));
+    }
     let status = pod.status.as_ref()?;
     let disruption = pod_condition(pod, "DisruptionTarget").filter(|condition| condition.status == "True");
     if disruption.is_none() && status.reason.as_deref() != Some("Evicted") {

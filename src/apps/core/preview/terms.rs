@@ -5,7 +5,8 @@ use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::sizes;
-use crate::api::{Access, App, AppSpec, EdgeSettings, Process, Site, VolumeRequest};
+use crate::api::{Access, App, AppSpec, EdgeSettings, Process, Site, TEMPORARY_SIZE, VolumeRequest};
+use crate::quantity::millis;
 
 /// The annotation, in JSON.
 const TERMS: &str = "shpyrd.io/preview-terms";
@@ -61,12 +62,14 @@ pub fn confine(settings: &mut AppSpec, present: Access) {
     for process in processes.values_mut() {
         #[rustfmt::skip]
         let Process {
-            replicas, autoscale, volumes: mounts, sites, public_ports,
+            replicas, autoscale, volumes: mounts, sites, public_ports, temporary_size,
             command: _, args: _, port: _, protocol: _, size: _, resources: _,
             health_check: _, schedule: _, time_zone: _, timeout: _, stop_timeout: _, sleep: _,
             image: _, env: _, user: _, working_dir: _, files: _, shared_memory: _, host_names: _, after: _, once: _,
+            temporary_folders: _, hostname: _,
         } = process;
         public_ports.clear();
+        temporary_size.take_if(|size| millis(size) > millis(TEMPORARY_SIZE));
         for Site { domains, access, port: _, protocol: _ } in sites.values_mut() {
             domains.clear();
             *access = access.filter(|wanted| present.is_more_open_than(*wanted));

@@ -76,7 +76,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     Ok(Some(match identity::decide(pass, spec)? {
         Ok(spec) => create_if_filled(pass, spec),
         // No request for an image would stay open, so a release without the new mount would count as the answer.
-        Err(problem) if problem.reason == mounts::MISPLACED && has_same_image => with_config_alone(pass, problem)?,
+        Err(problem) if mounts::is_refusal(&problem) && has_same_image => with_config_alone(pass, problem)?,
         Err(problem) if problem.reason == process_users::REGISTRY_UNAVAILABLE => {
             pass.again(images::RETRY);
             State::new(AppPhase::Pending, problem.reason, problem.message)
@@ -352,6 +352,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     if may_be_first_on_its_node(pass, &release.spec) {
         release.await_pull_secrets();
     }
+    super::pod_defaults::add(pass, &mut release);
     pass.write(Write::create(&release));
     rollout::preparing(number)
 }

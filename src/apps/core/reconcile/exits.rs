@@ -47,10 +47,10 @@ fn with_release(pass: &Pass<'_>, pod: &Pod, exit: InstanceExit) -> Option<Instan
 }
 
 /// Cron runs, release commands and one-off commands are meant to exit, and report their results elsewhere. Only their
-/// out-of-memory kills are kept, for the charts.
+/// kills at a limit are kept, for the charts and the notifications.
 fn unexpected_exit(pod: &Pod) -> Option<InstanceExit> {
     let runs_once = pod.spec.as_ref()?.restart_policy.as_deref() == Some("Never");
-    InstanceExit::last_of(pod).filter(|exit| !runs_once || exit.is_out_of_memory())
+    InstanceExit::last_of(pod).filter(|exit| !runs_once || exit.is_out_of_memory() || exit.temporary_size.is_some())
 }
 
 fn is_repeat(one: &InstanceExit, other: &InstanceExit) -> bool {

@@ -12,6 +12,7 @@ const HOME: &str = "HOME";
 /// Completes a release whose `run_as` tells only whether it needs root. Consent is looked at for each release.
 /// It refuses a release whose program, as that user, would not write to one of its volumes.
 pub(super) fn decide(pass: &Pass<'_>, spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
+    super::pod_defaults::read_pods(pass)?;
     let latest = pass.releases.last().map(|release| &release.spec);
     let variables = Environment::wanted(pass, &environment::config_vars(pass));
     let of_app = if spec.is_imageless() { Ok(spec) } else { with_user(pass, spec)? };

@@ -3,6 +3,7 @@
 //! A Job's name has the hash of its pod template, and the finished Job is the only record of the run. So a process runs
 //! again when its template changes, and after a restore, as `docker compose up` runs it on a new server.
 
+use bko_base::json;
 use bko_base::object::Live;
 use bko_workload::live::LiveExt as _;
 use bko_workload::{job, pod};
@@ -56,6 +57,9 @@ pub(super) fn live<'a>(pass: &Pass<'a>, wanted: &Value) -> Option<&'a Job> {
 pub(super) fn keep(pass: &mut Pass<'_>, workloads: &[Value]) -> Step {
     for wanted in workloads {
         if !Live(wanted).is("Job") || live(pass, wanted).is_some() {
+            continue;
+        }
+        if json::from_value::<Job>(wanted).is_ok_and(|job| volumes::lacks_data(pass, &job)) {
             continue;
         }
         let process = Live(wanted).label(label::PROCESS);

@@ -12,8 +12,9 @@ use serde_json::Value;
 
 use super::context::{Pass, State};
 use super::{lost_volumes, quota};
-use crate::api::{AppPhase, Mount, READY, Volume, label};
+use crate::api::{AppPhase, READY, Volume, label};
 use crate::backup_stop::{self, EXPIRY, STOPPED_FOR_BACKUP};
+use crate::mounts::inherited;
 
 /// How long after a stop the processes may take to recover before their trouble is reported.
 const RESTART_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
@@ -45,8 +46,10 @@ impl<'a> Stops<'a> {
         for volume in &pass.observed.volumes {
             let name = volume.metadata.name();
             if lost_volumes::awaited(volume).is_some() {
-                let processes = release.spec.processes.iter();
-                for (user, _) in processes.filter(|(_, process)| process.volumes.iter().any(|it| it.name == name)) {
+                let users = release.spec.processes.iter().filter(|(one, process)| {
+                    inherited::of_process(&release.spec, one, process).iter().any(|it| it.mount.name == name)
+                });
+                for (user, _) in users {
                     stops.writers.insert(user);
                     stops.lost = Some(volume);
                 }
@@ -63,8 +66,10 @@ impl<'a> Stops<'a> {
             } else if age >= EXPIRY {
                 stops.is_recent |= age < EXPIRY + RESTART_TIMEOUT;
             } else if may_stop() {
-                let writes = |mount: &Mount| mount.name == name && !mount.read_only;
-                let writers = release.spec.processes.iter().filter(|(_, process)| process.volumes.iter().any(writes));
+                let writers = release.spec.processes.iter().filter(|(one, process)| {
+                    let mounts = inherited::of_process(&release.spec, one, process);
+                    mounts.iter().any(|mounted| mounted.mount.name == name && !mounted.mount.read_only)
+                });
                 stops.writers.extend(writers.map(|(name, _)| name.as_str()));
                 stops.volumes.push(name);
             }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use bko_base::condition;
-use bko_workload::parts;
+use bko_workload::fields::MetadataExt as _;
+use bko_workload::{job, parts};
 use jiff::Timestamp;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, PodSpec, TypedLocalObjectReference,
 };
@@ -13,11 +15,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use super::context::{Pass, State, owns};
 use super::{Write, status};
 use crate::api::{
-    AccessMode, AppPhase, DeletionPolicy, Process, READY, RESTORED, RESTORING, Release, Volume, VolumePhase,
+    AccessMode, AppPhase, DeletionPolicy, Mount, Process, READY, RESTORED, RESTORING, Release, Volume, VolumePhase,
     VolumeStatus, annotation, label,
 };
+use crate::mounts::inherited;
 use crate::quantity::millis;
-use crate::validate::{Problem, RELEASE, order};
+use crate::validate::Problem;
 use crate::{claims, project, render};
 
 const REFUSED: &str = "ClaimRefused";
@@ -38,11 +41,18 @@ fn is_on_one_node(pass: &Pass<'_>, volume: &str) -> bool {
     find(pass, volume).is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce)
 }
 
-/// Keeps the pod of a process beside those with which it shares a volume that only one node can mount.
+/// Keeps the pod of a process beside those with which it shares a volume that only one node can mount. Among several
+/// nodes, a release command or a cron job can follow only the first of the processes whose volumes it has.
 pub(super) fn colocate(pass: &Pass<'_>, pod: Option<&mut PodSpec>, release: &Release, name: &str) {
-    let sharers = render::sharers(&release.spec.processes, name, |volume| is_on_one_node(pass, volume));
-    if let Some(pod) = pod.filter(|_| sharers.len() > 1) {
-        render::beside(pod, &sharers);
+    let (Some(pod), Some(process)) = (pod, release.spec.processes.get(name)) else { return };
+    let mounts = inherited::of_process(&release.spec, name, process);
+    let (mut neighbours, distant) = render::neighbours(&release.spec, &mounts, |volume| is_on_one_node(pass, volume));
+    neighbours.insert(name);
+    if neighbours.len() > 1 {
+        render::beside(pod, &neighbours);
+    }
+    if pass.observed.nodes > 1 {
+        distant.into_iter().for_each(|volume| render::withhold(pod, volume));
     }
 }
 
@@ -51,26 +61,13 @@ fn mounted_by(processes: &BTreeMap<String, Process>, volume: &str) -> Vec<String
     mounting.map(|(name, _)| name.clone()).collect()
 }
 
-/// Whether the volumes of these processes exist, and take them.
+/// Whether the volumes of these processes exist.
 pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> Result<(), Problem> {
-    for name in processes.values().flat_map(|process| &process.volumes).map(|mount| &mount.name) {
-        let users = mounted_by(processes, name);
-        let Some(volume) = find(pass, name) else {
+    for (user, process) in processes {
+        if let Some(Mount { name, .. }) = process.volumes.iter().find(|mount| find(pass, &mount.name).is_none()) {
             let fix = format!("run `app volumes create {name} --size 1Gi`");
-            let message = format!("{} mounts volume \"{name}\", which does not exist: {fix}", users[0]);
+            let message = format!("{user} mounts volume \"{name}\", which does not exist: {fix}");
             return Err(Problem::new("VolumeMissing", message));
-        };
-        // A migration or a scheduled run would write to the files of a running app, which only a stack expects.
-        let is_run = |user: &String| user == RELEASE || processes.get(user).is_some_and(|one| one.schedule.is_some());
-        let is_unsafe = users.len() > 1 && users.iter().any(is_run) && !order::is_stack(processes);
-        if is_unsafe && volume.spec.access_mode == AccessMode::ReadWriteOnce {
-            let message = format!(
-                "volume \"{name}\" can be mounted by only one instance, but {} mount it: let one process do all \
-                     the work on it, such as an SQLite migration at startup, or use a shared volume (`app volumes \
-                     create NAME --shared`)",
-                users.join(" and ")
-            );
-            return Err(Problem::new("InvalidSpec", message));
         }
     }
     Ok(())
@@ -127,7 +124,41 @@ pub fn claim_refused(volume: &Volume, message: &str, now: Timestamp) -> Write {
     Write::status(&Volume { status: Some(status), ..volume.clone() })
 }
 
+fn claims_of(run: &Job) -> impl Iterator<Item = &str> {
+    let pod = run.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
+    let volumes = pod.into_iter().flat_map(|pod| pod.volumes.iter().flatten());
+    volumes.filter_map(|volume| Some(volume.persistent_volume_claim.as_ref()?.claim_name.as_str()))
+}
+
+fn is_being_deleted(pass: &Pass<'_>, claim: &str) -> bool {
+    pass.observed.claims.iter().any(|live| live.metadata.name() == claim && live.metadata.deletion_timestamp.is_some())
+}
+
+/// Whether a Job would mount a volume that is losing its disk, or has not got its data back.
+pub(super) fn lacks_data(pass: &Pass<'_>, run: &Job) -> bool {
+    claims_of(run).any(|claim| {
+        let volume = claim.strip_prefix(&project::claim("")).and_then(|name| find(pass, name));
+        is_being_deleted(pass, claim) || volume.and_then(super::lost_volumes::awaited).is_some()
+    })
+}
+
+/// Deletes the ended runs that have mounted a claim which is being deleted, since even their pods keep it. A process
+/// with `once` runs again when the volume is back.
+fn free_deleted_claims(pass: &mut Pass<'_>) {
+    let observed = pass.observed;
+    // This Job is the only record that the release command has run.
+    let coming = pass.coming_release().and_then(|release| pass.job_of(&release.metadata));
+    for run in observed.jobs.iter().filter(|run| job::end(run).is_some()) {
+        let is_record = coming.is_some_and(|own| own.metadata.uid == run.metadata.uid);
+        let is_run = run.metadata.label(label::PROCESS).is_some() && !is_record;
+        if is_run && claims_of(run).any(|claim| is_being_deleted(pass, claim)) {
+            pass.delete(run);
+        }
+    }
+}
+
 pub(super) fn keep(pass: &mut Pass<'_>) {
+    free_deleted_claims(pass);
     for volume in pass.observed.volumes.iter().filter(|volume| volume.metadata.deletion_timestamp.is_none()) {
         let name = volume.metadata.name.as_deref().unwrap_or_default();
         if is_refused(pass, volume) {

@@ -6,7 +6,7 @@ use bko_workload::parts;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, KeyToPath, PodSpec, SecretVolumeSource, Volume, VolumeMount};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
-use crate::api::{Process, ReleaseSpec};
+use crate::api::{EPHEMERAL_STORAGE, Process, ReleaseSpec};
 use crate::validate::RELEASE;
 use crate::{command, template};
 
@@ -99,6 +99,15 @@ pub(super) fn apply(pod: &mut PodSpec, process: &Process, secret: &str) {
         let volume = Volume { name: SHARED_MEMORY.into(), empty_dir: Some(source), ..Volume::default() };
         pod.volumes.get_or_insert_default().push(volume);
     }
+}
+
+/// The kubelet evicts a pod whose files outside its volumes exceed `size`, and leaves all other pods alone.
+pub(super) fn limit_temporary_files(pod: &mut PodSpec, size: Option<String>) {
+    let (Some(container), Some(size)) = (pod.containers.first_mut(), size) else { return };
+    let resources = container.resources.get_or_insert_default();
+    resources.limits.get_or_insert_default().insert(EPHEMERAL_STORAGE.into(), Quantity(size));
+    // Without a request, each pod would reserve its whole limit of the node's disk.
+    resources.requests.get_or_insert_default().insert(EPHEMERAL_STORAGE.into(), Quantity("0".into()));
 }
 
 /// The command of a health check. The kubelet would replace a `$(NAME)` whose value is in a Secret by nothing, so a

@@ -8,8 +8,8 @@ use k8s_openapi::api::autoscaling::v2::{
 };
 use k8s_openapi::api::batch::v1::{CronJob, Job, JobSpec};
 use k8s_openapi::api::core::v1::{
-    Container, ContainerPort, EnvFromSource, ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, Pod, PodSpec,
-    Probe, SecretEnvSource, SleepAction, TCPSocketAction,
+    Container, ContainerPort, EnvFromSource, ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, PodSpec, Probe,
+    SecretEnvSource, SleepAction, TCPSocketAction,
 };
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -18,9 +18,10 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::{await_addons, identity, labelled, labels, own_settings, owned_by, probe, pull, requirements, selector};
 use crate::api::{App, Autoscale, MANAGER, Process, Release, annotation, label};
 use crate::config::{Config, REGISTRY};
+use crate::mounts::inherited;
 use crate::quantity::seconds;
-use crate::validate::{self, OWN_START_SECONDS, RELEASE, WEB};
-use crate::{command, project, schedule};
+use crate::validate::{self, OWN_START_SECONDS, RELEASE};
+use crate::{project, schedule};
 
 /// From SIGTERM to SIGKILL, unless `stopTimeout` is set.
 const STOP_SECONDS: i32 = 30;
@@ -32,8 +33,6 @@ const START_SECONDS: i32 = 30;
 const UNCHECKED_SECONDS: i32 = 5;
 /// Failed checks restart a process with its own image only after so long. Docker never restarts it for them.
 const LEAST_UNHEALTHY_SECONDS: i32 = 60;
-/// The process type of a one-off command.
-const RUN: &str = "run";
 /// The name of a process's port. Services use it, so that a new port loses no request during its rollout.
 pub(super) const PORT: &str = "http";
 
@@ -42,6 +41,21 @@ fn stop_seconds(process: &Process) -> i64 {
 }
 
 pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec) {
+    let (metadata, mut pod) = pod_of(release, name, process, inherited::is_run(name, process));
+    let defaults = release.spec.pod_defaults.get(name).cloned().unwrap_or_default();
+    pod.hostname = process.hostname.clone().or(defaults.hostname);
+    own_settings::limit_temporary_files(&mut pod, process.temporary_size.clone().or(defaults.temporary_size));
+    (metadata, pod)
+}
+
+/// Whether a process type has the same pods in two releases.
+pub(crate) fn has_same_pods(one: &Release, other: &Release, name: &str) -> bool {
+    let pod_in = |release: &Release| Some(pod(release, name, release.spec.processes.get(name)?));
+    pod_in(one) == pod_in(other)
+}
+
+/// With `is_run`, the pod also gets the volumes of the processes that always run.
+pub(super) fn pod_of(release: &Release, name: &str, process: &Process, is_run: bool) -> (ObjectMeta, PodSpec) {
     let (spec, number) = (&release.spec, release.spec.number.to_string());
     let platform = [
         ("PORT", process.port.map(|port| port.to_string())),
@@ -72,7 +86,9 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
     if let [only] = spec.image_of(name).architectures.as_slice() {
         pod.node_selector = Some(labels(&[("kubernetes.io/arch", only)]));
     }
-    super::volumes::mount(&mut pod, spec, name, process);
+    let mounts =
+        if is_run { inherited::of_run(spec, name, process) } else { inherited::of_process(spec, name, process) };
+    super::volumes::mount(&mut pod, spec, (name, process), &mounts, is_run);
     let own_secret = spec.resolved.get(name).and_then(|resolved| resolved.secret.as_deref());
     own_settings::apply(&mut pod, process, own_secret.unwrap_or_default());
     identity::apply(&mut pod, spec, name, process);
@@ -87,7 +103,7 @@ pub(super) fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMe
     (pod_metadata(release, name), pod)
 }
 
-fn pod_metadata(release: &Release, name: &str) -> ObjectMeta {
+pub(super) fn pod_metadata(release: &Release, name: &str) -> ObjectMeta {
     let spec = &release.spec;
     let pairs = [(label::APP, &*spec.app), (label::PROCESS, name), (label::MANAGED_BY, MANAGER)];
     let metadata = ObjectMeta { labels: Some(labels(&pairs)), ..ObjectMeta::default() };
@@ -232,45 +248,6 @@ pub(crate) fn release_job(release: &Release, config: &Config) -> Job {
     let spec =
         JobSpec { suspend: Some(true), ..once(release, RELEASE, Some(validate::RELEASE_SECONDS.into()), config).1 };
     Job { metadata: labelled(metadata, label::PROCESS, RELEASE), spec: Some(spec), status: None }
-}
-
-/// A pod that runs a command with a release's image and environment, for an hour at most. It has the size of `web`,
-/// or of the first process type, and no volume. One word with spaces is a line for a shell. If every process has its
-/// own image, the pod is like those of `web` or of the first process type.
-pub fn one_off(release: &Release, command: Vec<String>) -> Pod {
-    let processes = &release.spec.processes;
-    match processes.get_key_value(WEB).or(processes.first_key_value()) {
-        Some((name, main)) if release.spec.is_imageless() => one_off_like(release, name, main, command),
-        main => {
-            let resources = main.and_then(|(_, process)| process.resources.clone());
-            one_off_like(release, RUN, &Process { resources, ..Process::default() }, command)
-        }
-    }
-}
-
-pub(super) fn one_off_like(release: &Release, name: &str, process: &Process, command: Vec<String>) -> Pod {
-    let mut command = command::literal(&command);
-    if matches!(command.as_slice(), [line] if line.contains(char::is_whitespace)) {
-        command.splice(..0, [command::SHELL.into(), "-c".into()]);
-    }
-    // The entrypoint of a process's own image usually starts that image's server.
-    let has_entrypoint = release.spec.image_defaults && process.image.is_none();
-    if let Some(config) = release.spec.app_image().config.as_ref().filter(|_| has_entrypoint) {
-        command = command::entered(config, command);
-    }
-    let process = Process { command, args: Vec::new(), port: None, volumes: Vec::new(), ..process.clone() };
-    let (_, mut spec) = pod(release, name, &process);
-    // With the labels of the process, its Service would send requests to this pod.
-    let template = pod_metadata(release, RUN);
-    spec.containers.iter_mut().for_each(|container| container.name = RUN.into());
-    let metadata = ObjectMeta {
-        name: None,
-        generate_name: Some(format!("{}-run-", release.spec.app)),
-        labels: template.labels,
-        ..owned_by(release, &release.spec.app, String::new())
-    };
-    let spec = PodSpec { restart_policy: Some("Never".into()), active_deadline_seconds: Some(3600), ..spec };
-    Pod { metadata, spec: Some(spec), status: None }
 }
 
 pub(crate) fn budget(metadata: ObjectMeta, app: &str, name: &str) -> PodDisruptionBudget {

@@ -10,12 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bko_base::json;
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{
-    Affinity, Container, PodAffinity, PodAffinityTerm, PodSpec, ResourceRequirements, VolumeMount,
+    Affinity, Container, EmptyDirVolumeSource, PodAffinity, PodAffinityTerm, PodSpec, ResourceRequirements, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 
 use crate::api::{Mount, Process, ReleaseSpec, RunAs, label};
 use crate::config::Config;
+use crate::mounts::image_volumes::{self, Place};
+use crate::mounts::inherited::{self, Mounted};
 use crate::volume_fill::Fill;
 use crate::{command, project};
 
@@ -27,11 +29,15 @@ const AGENT_VOLUME: &str = "bko-agent";
 const AGENT_FOLDER: &str = "/.bko-agent";
 /// Below it the filler has the volumes, since at their own paths they would hide the image's files.
 const FILL_FOLDER: &str = "/.bko-fill";
+/// The start of the name of a temporary volume. A number follows.
+const TEMPORARY_VOLUME: &str = "bko-temporary-";
+/// These temporary folders need no files of the image, and so no filler.
+const UNFILLED_FOLDERS: [&str; 2] = ["/tmp", "/var/tmp"];
 /// Without the last, the mode of another group's file would lose the bit `setgid`.
 const FILL_CAPABILITIES: [&str; 4] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID"];
 
 /// The process `name`, and all that are joined to it through the volumes that `counts` accepts.
-pub(crate) fn sharers<'a>(
+fn sharers<'a>(
     processes: &'a BTreeMap<String, Process>,
     name: &str,
     counts: impl Fn(&str) -> bool,
@@ -45,6 +51,32 @@ pub(crate) fn sharers<'a>(
         }
     }
     found
+}
+
+/// The processes on whose node a pod with these mounts runs, and the volumes that may be on another node.
+///
+/// Those are the volumes that `is_on_one_node`, and that a run has from processes which share none with the first.
+pub(crate) fn neighbours<'a>(
+    release: &'a ReleaseSpec,
+    mounts: &[Mounted<'a>],
+    is_on_one_node: impl Fn(&str) -> bool,
+) -> (BTreeSet<&'a str>, BTreeSet<&'a str>) {
+    let bound = Vec::from_iter(mounts.iter().copied().filter(|one| is_on_one_node(&one.mount.name)));
+    let Some(first) = bound.first() else { return Default::default() };
+    let processes = sharers(&release.processes, first.process, &is_on_one_node);
+    let distant = bound.iter().filter(|one| !processes.contains(one.process));
+    let distant = distant.map(|one| one.mount.name.as_str()).collect();
+    (processes, distant)
+}
+
+/// Puts a read-only, empty folder in the place of a volume that a run cannot reach, so that a write fails there.
+pub(crate) fn withhold(pod: &mut PodSpec, volume: &str) {
+    let claim = project::claim(volume);
+    for one in pod.volumes.iter_mut().flatten().filter(|one| one.name == claim) {
+        (one.persistent_volume_claim, one.empty_dir) = (None, Some(EmptyDirVolumeSource::default()));
+    }
+    let mounts = pod.containers.iter_mut().flat_map(|container| container.volume_mounts.iter_mut().flatten());
+    mounts.filter(|mount| mount.name == claim).for_each(|mount| mount.read_only = Some(true));
 }
 
 /// Keeps a pod on the node that has a pod of these processes, which include its own.
@@ -68,8 +100,23 @@ fn volume_mount(mount: &Mount, path: &str) -> VolumeMount {
     VolumeMount { sub_path: mount.sub_path.clone(), ..parts::mount(&project::claim(&mount.name), path) }
 }
 
-pub(super) fn mount(pod: &mut PodSpec, release: &ReleaseSpec, name: &str, process: &Process) {
-    for mount in &process.volumes {
+/// `is_run` says whether the pod ends by itself. Running instances of an earlier version must keep their template.
+pub(super) fn mount(
+    pod: &mut PodSpec,
+    release: &ReleaseSpec,
+    (name, process): (&str, &Process),
+    mounts: &[Mounted<'_>],
+    is_run: bool,
+) {
+    let mut all = Vec::from_iter(mounts.iter().map(|one| one.mount.clone()));
+    if is_run || release.pod_defaults.contains_key(name) {
+        for (_, place) in image_volumes::places(release, name, process, mounts) {
+            if let Place::Within(mount) = place {
+                all.push(mount);
+            }
+        }
+    }
+    for mount in &all {
         for container in &mut pod.containers {
             let read_only = mount.read_only.then_some(true);
             let mounted = VolumeMount { read_only, ..volume_mount(mount, &mount.path) };
@@ -80,11 +127,16 @@ pub(super) fn mount(pod: &mut PodSpec, release: &ReleaseSpec, name: &str, proces
             volumes.push(parts::claim_volume(&claim, &claim));
         }
     }
-    if !process.volumes.is_empty() {
+    let groups = BTreeSet::from_iter(mounts.iter().map(|one| fs_group(release, one.process)));
+    let Some(first) = groups.first() else { return };
+    let context = pod.security_context.get_or_insert_default();
+    if groups.len() == 1 {
         // A new disk belongs to root.
-        let context = pod.security_context.get_or_insert_default();
-        context.fs_group = fs_group(release, name);
+        context.fs_group = *first;
         context.fs_group_change_policy = Some("OnRootMismatch".into());
+    } else {
+        // One `fsGroup` would take the other volumes away from the processes that are using them.
+        context.supplemental_groups = Some(groups.iter().flatten().copied().collect());
     }
 }
 
@@ -116,21 +168,63 @@ fn fs_group(release: &ReleaseSpec, name: &str) -> Option<i64> {
 /// Adds the init containers that prepare the empty volumes of a process, if it has any to prepare.
 pub(crate) fn fill_volumes(pod: &mut PodSpec, release: &ReleaseSpec, name: &str, config: &Config) {
     let Some(process) = release.processes.get(name) else { return };
-    let root = preparing_root(release, name);
-    let user = release.run_as_of(name).filter(|user| root.is_some() && user.uid != 0);
-    let (mut mounts, mut args) = (Vec::new(), parts::strings(&["app-agent", "fill"]));
-    for (index, mount) in process.volumes.iter().enumerate() {
-        let source = is_filled(process, mount).then(|| mount.path.clone());
-        let owner = user.filter(|_| !mount.read_only).map(|user| (user.uid, user.gid.unwrap_or(0)));
+    let (mounts, mut temporary) = (inherited::of_process(release, name, process), Vec::new());
+    if release.pod_defaults.contains_key(name) {
+        let places = image_volumes::places(release, name, process, &mounts).into_iter();
+        temporary.extend(places.filter(|(_, place)| *place == Place::Temporary).map(|(folder, _)| folder));
+    }
+    fill(pod, release, (name, process), (&mounts, temporary), config);
+}
+
+/// The same for these mounts. The `temporary` folders of the image's `VOLUME` become volumes too, so that they count
+/// toward the pod's limit.
+pub(super) fn fill(
+    pod: &mut PodSpec,
+    release: &ReleaseSpec,
+    (name, process): (&str, &Process),
+    (mounts, temporary): (&[Mounted<'_>], Vec<&str>),
+    config: &Config,
+) {
+    let needs_files = |folder: &&str| !UNFILLED_FOLDERS.contains(folder);
+    let own_root = release.run_as_of(name).filter(|user| user.uid == 0 && user.allowed);
+    let root = mounts.iter().find_map(|one| preparing_root(release, one.process));
+    let root = root.or(own_root.filter(|_| temporary.iter().any(needs_files)));
+    let mut fills = Vec::new();
+    let mut prepare = |mount: VolumeMount, source: Option<String>, user: Option<&RunAs>| {
+        let owner = user.filter(|user| root.is_some() && user.uid != 0).map(|user| (user.uid, user.gid.unwrap_or(0)));
         if source.is_some() || owner.is_some() {
-            let fill = Fill { folder: format!("{FILL_FOLDER}/{index}"), source, keeps_owners: root.is_some(), owner };
-            mounts.push(volume_mount(mount, &fill.folder));
-            args.push(json::to_value(&fill).to_string());
+            fills.push((Fill { folder: mount.mount_path.clone(), source, keeps_owners: root.is_some(), owner }, mount));
         }
+    };
+    for (index, Mounted { process: user, mount }) in mounts.iter().enumerate() {
+        let source = is_filled(process, mount).then(|| mount.path.clone());
+        let user = release.run_as_of(user).filter(|_| !mount.read_only);
+        prepare(volume_mount(mount, &format!("{FILL_FOLDER}/{index}")), source, user);
     }
-    if mounts.is_empty() || !place(pod, release, name, config) {
-        return;
+    for (index, folder) in temporary.iter().enumerate().filter(|(_, folder)| needs_files(folder)) {
+        let volume = format!("{TEMPORARY_VOLUME}{index}");
+        let mount = parts::mount(&volume, &format!("{FILL_FOLDER}/{volume}"));
+        prepare(mount, Some((*folder).to_owned()), release.run_as_of(name));
     }
+    if !fills.is_empty() {
+        if !place(pod, release, name, config) {
+            return;
+        }
+        add_filler(pod, fills, root, config);
+    }
+    for (index, folder) in temporary.into_iter().enumerate() {
+        let volume = format!("{TEMPORARY_VOLUME}{index}");
+        for container in &mut pod.containers {
+            container.volume_mounts.get_or_insert_default().push(parts::mount(&volume, folder));
+        }
+        pod.volumes.get_or_insert_default().push(parts::empty_dir(&volume, None));
+    }
+}
+
+fn add_filler(pod: &mut PodSpec, fills: Vec<(Fill, VolumeMount)>, root: Option<&RunAs>, config: &Config) {
+    let mut args = parts::strings(&["app-agent", "fill"]);
+    args.extend(fills.iter().map(|(fill, _)| json::to_value(fill).to_string()));
+    let mut mounts = Vec::from_iter(fills.into_iter().map(|(_, mount)| mount));
     // With the resources of the process, the pod takes no more of a quota.
     let resources = pod.containers.first().and_then(|run| run.resources.clone());
     let container = |name: &str, image: &str| Container {
@@ -195,7 +289,8 @@ mod tests {
         }))
         .unwrap();
         let mut pod = PodSpec { containers: vec![Container::default()], ..PodSpec::default() };
-        mount(&mut pod, &release, "app", &release.processes["app"]);
+        let process = &release.processes["app"];
+        mount(&mut pod, &release, ("app", process), &inherited::of_process(&release, "app", process), false);
         fill_volumes(&mut pod, &release, "app", &Config::default());
         json!(pod)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_base::printable;
+use bko_base::{dns, printable};
 
 use super::{value, variable};
 use crate::api::{MOST_PROCESS_TYPES, MountedFile, Process};
@@ -15,6 +15,7 @@ pub(crate) const LARGEST_FILE: usize = 256 << 10;
 const LARGEST_TOTAL: usize = 512 << 10;
 const MOST_VARIABLES: usize = 1000;
 const MOST_FILES: usize = 100;
+const MOST_TEMPORARY_FOLDERS: usize = 32;
 const LONGEST_IMAGE: usize = 512;
 const LONGEST_PATH: usize = 1024;
 const LONGEST_USER: usize = 32;
@@ -49,8 +50,18 @@ pub(super) fn check(process: &Process) -> Result<(), String> {
     if !process.working_dir.as_deref().is_none_or(is_absolute) {
         return Err(format!("workingDir: expected a path that begins with /, in up to {LONGEST_PATH} characters"));
     }
-    if !process.shared_memory.as_deref().is_none_or(is_shared_memory) {
+    if !process.shared_memory.as_deref().is_none_or(|size| is_size(size, 1 << 20, 64 << 30)) {
         return Err("sharedMemory: expected 1Mi to 64Gi, such as 256Mi".into());
+    }
+    if !process.temporary_size.as_deref().is_none_or(|size| is_size(size, 256 << 20, 16 << 40)) {
+        return Err("temporarySize: expected 256Mi to 16Ti, such as 8Gi".into());
+    }
+    let folders = &process.temporary_folders;
+    if folders.len() > MOST_TEMPORARY_FOLDERS || !folders.iter().all(|folder| is_absolute(folder)) {
+        return Err(format!("temporaryFolders: expected at most {MOST_TEMPORARY_FOLDERS} paths that begin with /"));
+    }
+    if !process.hostname.as_deref().is_none_or(dns::is_label) {
+        return Err("hostname: expected up to 63 lower-case letters, digits and hyphens, without a dot".into());
     }
     check_env(process).map_err(|fault| format!("env: {fault}"))?;
     check_files(process).map_err(|fault| format!("files: {fault}"))
@@ -91,8 +102,8 @@ fn is_absolute(path: &str) -> bool {
     path.starts_with('/') && path.len() <= LONGEST_PATH && !path.contains(char::is_control)
 }
 
-fn is_shared_memory(size: &str) -> bool {
-    quantity::millis(size).is_some_and(|millis| ((1_i128 << 20)..=(64_i128 << 30)).contains(&(millis / 1000)))
+fn is_size(size: &str, least_bytes: i128, most_bytes: i128) -> bool {
+    quantity::millis(size).is_some_and(|millis| (least_bytes..=most_bytes).contains(&(millis / 1000)))
 }
 
 fn check_env(process: &Process) -> Result<(), String> {
@@ -184,6 +195,9 @@ mod tests {
             (json!({"user": "4294967296"}), "user: expected"),
             (json!({"workingDir": "app"}), "workingDir: expected"),
             (json!({"sharedMemory": "256m"}), "sharedMemory: expected 1Mi to 64Gi"),
+            (json!({"temporarySize": "2g"}), "temporarySize: expected 256Mi to 16Ti"),
+            (json!({"temporaryFolders": ["data"]}), "temporaryFolders: expected"),
+            (json!({"hostname": "mail.example.org"}), "hostname: expected"),
             (json!({"env": {"PORT": "80"}}), "env: PORT is set by the platform"),
             (json!({"image": "a", "env": {"SHPYRD_PROJECT": "a"}}), "env: SHPYRD_PROJECT is set"),
             (json!({"env": {"A=canary": ""}}), "env: \"A=\" is not a valid variable name"),

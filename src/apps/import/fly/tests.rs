@@ -89,15 +89,6 @@ fn two_amounts_of_memory_that_differ_are_named() {
 }
 
 #[test]
-fn a_release_command_is_said_to_lack_the_volume() {
-    let bare = "deploy = {release_command = 'migrate up'}\nhttp_service = {internal_port = 3000}\n";
-    let mounted = format!("{bare}mounts = {{source = 'data', destination = '/data'}}");
-    let (_, notes) = import(&[("fly.toml", &mounted)]);
-    has(&notes, &["deploy.release_command: the release command runs without the volume at /data", "volumes.md"]);
-    assert!(!import(&[("fly.toml", bare)]).1.contains("without the volume"));
-}
-
-#[test]
 fn a_file_for_flycast_stays_private_and_any_other_is_said_to_become_public() {
     let own = "env = {URL = 'http://shop.flycast'}";
     for (service, env, is_private) in [

@@ -52,7 +52,6 @@ impl Plan {
         let config = settings.get("config").and_then(Value::as_object).into_iter().flatten();
         let required = config.filter(|(_, var)| var["required"] == true && var["generate"] != true);
         let required: Vec<String> = required.map(|(name, _)| name.clone()).collect();
-        let unsaved = self.release_without_volume(&settings);
         let stack = self.is_stack.then(|| (Value::Object(settings.clone()), self.is_whole(&settings)));
         let mut text = format!("# Generated from {}.\n", printable::line(&self.files.join(" and "), 200));
         text.extend(
@@ -60,7 +59,7 @@ impl Plan {
         );
         text += &self.text(settings);
 
-        notes.extend(self.notes.into_iter().chain(unsaved));
+        notes.extend(self.notes);
         let mut said = BTreeSet::new();
         notes.retain(|note| said.insert(note.clone()));
         for note in &mut notes {
@@ -83,22 +82,6 @@ impl Plan {
         !self.has_loss
             && changes.all(|change| change.apply(&mut again).is_some())
             && again.as_object() == Some(settings)
-    }
-
-    /// Says so if the release command lacks a volume of `web`, or one whose path it names.
-    fn release_without_volume(&self, settings: &Settings) -> Option<Note> {
-        let processes = settings.get("processes")?.as_object()?;
-        let release = processes.get(validate::RELEASE)?.to_string();
-        let path = processes.iter().filter(|(name, _)| *name != validate::RELEASE).find_map(|(name, process)| {
-            let mut paths = process["volumes"].as_array()?.iter().filter_map(|mount| mount["path"].as_str());
-            paths.find(|path| name == validate::WEB || release.contains(*path))
-        })?;
-        let edit = self.edits.iter().find(|edit| edit.below(&["processes"]) == Some(validate::RELEASE))?;
-        let advice = format!(
-            "the release command runs without the volume at {path}, so what it writes there is lost; migrate files \
-             such as SQLite's in the start command, as \"Migrate SQLite\" in docs/apps/volumes.md shows"
-        );
-        Some(edit.origin.note(Kind::Remark, &advice))
     }
 
     fn settle(&self, notes: &mut Vec<Note>) -> Settings {

@@ -6,7 +6,7 @@
 use std::future::pending;
 
 use bko_api::socket::{Socket, SocketInput, SocketOutput, WindowSize};
-use bko_apps_core::api::Release;
+use bko_apps_core::api::{InstanceExit, Release};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::AttachParams;
 use serde_json::json;
@@ -16,7 +16,7 @@ use crate::ops::addons::wake::wake;
 use crate::ops::context::{Context, Failure, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, failed, instant};
 use crate::ops::event::Event;
 use crate::ops::exec::{self, Channels, End};
-use crate::ops::{instances, logs, unsaved};
+use crate::ops::{instances, logs};
 
 /// Returns the name of its pod, which is gone by then, and how it ended.
 pub(crate) async fn run(
@@ -29,19 +29,19 @@ pub(crate) async fn run(
 ) -> Outcome<(String, End)> {
     exec::while_open(socket.closed.clone(), wake(ctx)).await?;
     let mut input = allowed(ctx, input, &socket.output).await;
-    let image = process.and_then(|name| release.spec.processes.get(name)?.image.as_deref());
-    let lacking = unsaved::lacking(&release.spec, |mount| unsaved::is_used_by(&release.spec, image, mount));
-    let without = lacking
-        .map(|volumes| format!(", without {volumes}; use `app shell` to access those files"))
-        .unwrap_or_default();
     loop {
         let (name, words) = create_as(ctx, release, process, command, input).await?;
-        ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}{without}", release.spec.number)));
+        ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}", release.spec.number)));
         let (words, closed) = (exec::sized(words, size), socket.closed.clone());
         let result = exec::while_open(closed, attend(ctx, &name, input, words, socket)).await;
+        let evicted = ctx.get::<Pod>(&name).await.ok().flatten().as_ref().and_then(InstanceExit::for_temporary_files);
         if delete(ctx, &name).await.is_err() {
             let warning = format!("delete the pod with `kubectl -n {} delete pod {name}`", ctx.namespace);
             ctx.emit(Event::CacheWarning(warning));
+        }
+        if let Some(exit) = evicted {
+            let hint = InstanceExit::temporary_files_hint(process.or(release.spec.main_process()).unwrap_or_default());
+            return Err(failed(format!("the command {}", exit.message)).hint(hint));
         }
         if let Some(end) = result? {
             return Ok((name, end));

@@ -6,12 +6,10 @@
 use bko_api::socket::{Socket, WindowSize};
 use bko_apps_core::api::{AccessMode, ReleaseSpec, Volume, VolumePhase, label};
 use bko_apps_core::config::Config;
+use bko_apps_core::render::{mounting_node, on_node};
 use bko_apps_core::{private_images, project, render};
 use bko_workload::parts;
-use k8s_openapi::api::core::v1::{
-    Affinity, Container, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec,
-    Toleration,
-};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Toleration};
 use kube::api::PostParams;
 use kube::core::ObjectMeta;
 use kube::{Resource as _, ResourceExt as _};
@@ -114,26 +112,6 @@ fn pod(app: &str, volume: &Volume, release: Option<&ReleaseSpec>, others: &[Pod]
         ..ObjectMeta::default()
     };
     Pod { metadata, spec: Some(spec), status: None }
-}
-
-fn mounting_node<'a>(pods: &'a [Pod], claim: &str) -> Option<&'a str> {
-    let alive = pods.iter().filter(|pod| !["Succeeded", "Failed"].contains(&bko_workload::pod::phase(pod)));
-    let mut mounting = alive.filter_map(|pod| pod.spec.as_ref()).filter(|spec| {
-        let mut claims = spec.volumes.iter().flatten().filter_map(|volume| volume.persistent_volume_claim.as_ref());
-        claims.any(|mounted| mounted.claim_name == claim)
-    });
-    mounting.find_map(|spec| spec.node_name.as_deref())
-}
-
-fn on_node(node: &str) -> Affinity {
-    let values = Some(vec![node.into()]);
-    let name = NodeSelectorRequirement { key: "metadata.name".into(), operator: "In".into(), values };
-    let term = NodeSelectorTerm { match_fields: Some(vec![name]), match_expressions: None };
-    let node_affinity = NodeAffinity {
-        required_during_scheduling_ignored_during_execution: Some(NodeSelector { node_selector_terms: vec![term] }),
-        ..NodeAffinity::default()
-    };
-    Affinity { node_affinity: Some(node_affinity), ..Affinity::default() }
 }
 
 #[cfg(test)]

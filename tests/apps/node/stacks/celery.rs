@@ -5,11 +5,28 @@ use bko_testkit::eventually;
 
 use super::stack::Stack;
 use crate::edge::traefik;
-use crate::world::{mentions, text};
+use crate::world::{mentions, name, text};
 
 pub(super) async fn story(tasks: Stack<'_>) -> Result<()> {
     tasks.deploy("celery").await?;
-    tasks.stage("a task runs, and Flower shows it", a_task_runs_and_flower_shows_it(tasks)).await
+    tasks.stage("a task runs, and Flower shows it", a_task_runs_and_flower_shows_it(tasks)).await?;
+    tasks.stage("a message outlasts a restart", a_message_outlasts_a_restart(tasks)).await
+}
+
+/// A line for the process `web`, which runs a statement with a durable `queue`.
+fn with_queue(statement: &str) -> String {
+    let connection =
+        r#"kombu.Connection(os.environ["CELERY_BROKER_URL"], transport_options={"confirm_publish": True})"#;
+    format!("python -c 'import kombu, os; queue = {connection}.SimpleQueue(\"kept\"); {statement}'")
+}
+
+async fn a_message_outlasts_a_restart(tasks: Stack<'_>) -> Result<()> {
+    tasks.exec("web", &with_queue(r#"queue.put("precious")"#)).await?;
+    let before = tasks.pod("rabbitmq").await?;
+    tasks.app(0, "restart").await?;
+    ensure!(name(&tasks.pod("rabbitmq").await?) != name(&before), "RabbitMQ has not restarted");
+    let read = with_queue("print(queue.get(timeout=5).payload)");
+    eventually("the queue has the message", async || mentions(&tasks.exec("web", &read).await?, &["precious"])).await
 }
 
 pub(super) async fn a_task_runs_and_flower_shows_it(tasks: Stack<'_>) -> Result<()> {

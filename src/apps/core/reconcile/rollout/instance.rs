@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::container::{self, last_exit, status};
 use super::finding::{Finding, Health, LATE, starts};
 use super::{hints, probe, room};
-use crate::api::label;
+use crate::api::{InstanceExit, label};
 use crate::marker::CANNOT_PULL;
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::{masking, prestart};
@@ -70,8 +70,12 @@ pub(super) fn redirected<'a>(pass: &Pass<'a>, pods: &[&'a Pod], name: &str) -> S
     Ok(Some(Health::Waiting(Finding::obstacle(LATE, format!("{name}: {}", probe::explain_pass(path, said, &quote))))))
 }
 
-/// Why a container could not start, or that it ran out of memory: the ends in which its program had no say.
+/// Why a container could not start, or that it exceeded a limit: the ends in which its program had no say.
 pub(super) fn cut_short<'a>(pod: &'a Pod, name: &str, quote: &dyn Fn(&str) -> String) -> Option<Finding<'a>> {
+    if let Some(exit) = InstanceExit::for_temporary_files(pod) {
+        let problem = Problem::new("CrashLoop", format!("{name} {}", exit.message));
+        return Some(Finding { problem, hint: Some(InstanceExit::temporary_files_hint(name)), pod: Some(pod) });
+    }
     let exit = last_exit(pod)?;
     let said = pod::start_error(exit);
     if exit.reason.as_deref() == Some("OOMKilled") || said.is_some_and(|said| said.contains("OOM-killed")) {

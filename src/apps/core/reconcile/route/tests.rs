@@ -13,6 +13,7 @@ mod health_checks;
 mod hosts;
 mod new_images;
 mod paused;
+mod pod_defaults;
 mod policies;
 mod policy_wait;
 mod previews;

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube_core::ResourceExt as _;
 use serde_json::Value;
 
-use crate::api::{RunResult, ScheduleStatus, ScheduledRun, label};
+use crate::api::{InstanceExit, RunResult, ScheduleStatus, ScheduledRun, label};
 use crate::marker::{RUN_NOT_SCHEDULED, RUN_NOT_STARTED};
 use crate::reconcile::context::{Pass, Step, label};
 use crate::reconcile::rollout::hints;
@@ -121,7 +121,11 @@ fn concluded(
         (.., Some(exit)) if of_pod.is_none() => {
             (RunResult::Failed, format!("failed with exit code {}", exit.exit_code))
         }
-        _ => (RunResult::Failed, format!("lost its pod ({})", printable::line(of_pod.unwrap_or("Deleted"), 60))),
+        _ => {
+            let over_limit = pods.iter().find_map(|pod| InstanceExit::for_temporary_files(pod));
+            let lost = || format!("lost its pod ({})", printable::line(of_pod.unwrap_or("Deleted"), 60));
+            (RunResult::Failed, over_limit.map_or_else(lost, |exit| exit.message))
+        }
     };
     let exit_code = if failure.is_none() { Some(0) } else { exit.map(|exit| exit.exit_code) };
     ScheduledRun { result: Some(result), exit_code, message: Some(message), ..run }

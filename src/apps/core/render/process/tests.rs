@@ -1,6 +1,8 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::render::one_off;
+use crate::validate::WEB;
 
 /// A release with only the fields that all stored ones have, and these.
 fn release(more: Value) -> Release {

@@ -81,7 +81,10 @@ fn an_app_without_web_or_an_image_resolves_its_images_in_one_question() {
     let queue = container(&world, "queue");
     assert!(text(&queue["image"]).starts_with("queue@sha256:"));
     assert!(queue["env"].is_null() && queue["envFrom"].is_null() && queue["ports"].is_null(), "{queue}");
-    let resources = json!({"requests": {"cpu": "25m", "memory": "64Mi"}, "limits": {"cpu": "2", "memory": "2Gi"}});
+    let resources = json!({
+        "requests": {"cpu": "25m", "memory": "64Mi", "ephemeral-storage": "0"},
+        "limits": {"cpu": "2", "memory": "2Gi", "ephemeral-storage": "2Gi"},
+    });
     assert_eq!(queue["resources"], resources);
     assert!(template(&world, "queue")["metadata"]["labels"][label::RELEASE].is_null());
 }

@@ -66,3 +66,13 @@ fn a_new_release_waits_for_the_end_of_the_stop() {
     world.run();
     assert_eq!((world.status().live_release, instances(&world)), (Some(2), [1, 1]));
 }
+
+#[test]
+fn a_cron_job_that_gets_the_volume_waits_for_the_backup_too() {
+    let mut world = stopped();
+    ask(&mut world, false);
+    world.edit(json!({"processes": {"report": {"command": ["report"], "schedule": "@daily"}}}));
+    world.run();
+    ask(&mut world, true);
+    assert_eq!(world.object("CronJob", "shop-report")["spec"]["suspend"], true);
+}

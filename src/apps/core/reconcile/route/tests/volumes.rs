@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{World, merge};
-use crate::api::{Restored, VolumePhase, annotation};
+use crate::api::{Restored, VolumePhase, annotation, label};
 use crate::data_loss::{self, ANSWER, FOLDER_LOST};
 
 impl World {
@@ -176,4 +176,51 @@ fn a_deleted_claim_is_replaced_only_after_an_answer() {
     assert_eq!((world.replicas(), world.observed.claims.len()), (0, 0));
     answer(&mut world, Value::Null);
     assert_eq!((world.replicas(), world.observed.claims.len()), (1, 1));
+}
+
+#[test]
+fn a_cron_job_and_the_release_command_get_the_volume_beside_its_instance() {
+    let mut world = mounting();
+    world.edit_volume(json!({}));
+    world.run();
+    let mounts = json!([{"name": "data", "path": "/data"}]);
+    let processes = json!({
+        "report": {"command": ["report"], "schedule": "@daily"},
+        "export": {"command": ["export"], "schedule": "@daily", "volumes": mounts},
+    });
+    world.edit(json!({"processes": processes}));
+    world.run();
+    world.edit(json!({"processes": {"release": {"command": ["migrate"]}}}));
+    world.settle();
+    let cron = |name: &str| world.object("CronJob", name)["spec"]["jobTemplate"]["spec"].take();
+    let release = json!(world.observed.jobs[0].spec);
+    for (name, job) in [("report", cron("shop-report")), ("export", cron("shop-export")), ("release", release)] {
+        let pod = &job["template"]["spec"];
+        assert_eq!(pod["containers"][0]["volumeMounts"][0], json!({"name": "vol-data", "mountPath": "/data"}), "{name}");
+        assert_eq!(pod["volumes"][0]["persistentVolumeClaim"]["claimName"], "vol-data");
+        assert_eq!(pod["securityContext"]["fsGroup"], 1000);
+        let term = &pod["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
+        let beside = term["labelSelector"]["matchExpressions"][0]["values"].as_array().unwrap();
+        assert!(beside.contains(&json!("web")) && beside.contains(&json!(name)), "{term}");
+    }
+}
+
+#[test]
+fn an_ended_run_does_not_keep_a_claim_that_is_being_deleted() {
+    let mut world = mounting();
+    world.edit_volume(json!({}));
+    world.run();
+    let pod = world.object("Deployment", "shop-web")["spec"]["template"].take();
+    let run = json!({
+        "metadata": {"name": "shop-report-1", "namespace": "app-shop", "labels": {label::PROCESS: "report"}},
+        "spec": {"template": pod}, "status": {"conditions": [{"type": "Complete", "status": "True"}]},
+    });
+    world.observed.jobs.push(bko_base::json::from_value(&run).unwrap());
+    world.settle();
+    assert_eq!(world.observed.jobs.len(), 1);
+    let mut claim = json!(*world.observed.claims[0]);
+    claim["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z");
+    world.put(claim);
+    world.settle();
+    assert!(world.observed.jobs.is_empty());
 }

@@ -14,13 +14,12 @@ use crate::import::{Node, Plan, amounts};
 pub(super) const NODE: &str = "it would give a container the node, and with it every other project";
 
 const CONDITIONS: [&str; 3] = ["service_started", "service_healthy", "service_completed_successfully"];
-const NEEDLESS: [(&str, &str); 7] = [
+const NEEDLESS: [(&str, &str); 6] = [
     ("restart exclude_from_hc", "a process is restarted when it exits, unless it runs `once`"),
     ("expose links", "the app's processes reach each other by name on every port"),
     ("networks", "the app has one network of its own, which all its processes share"),
     ("logging", "`bko-install app logs` shows the output, and a drain can send it elsewhere"),
     ("stdin_open tty develop pull_policy profiles", "this applies only to Docker"),
-    ("tmpfs", "a process has a writable file system, which is deleted with its instance"),
     ("labels", "labels have no effect, but routes among them become public hosts"),
 ];
 const LEFT: [(&str, &str); 6] = [
@@ -84,6 +83,14 @@ pub(super) fn write(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables:
             None => from.leave("expected a size, such as 256m"),
         }
     }
+    if let Some((from, host)) = setting("hostname").filter(|(_, host)| !host.is_empty()) {
+        let label = host.split('.').next().unwrap_or_default().replace('_', "-").to_ascii_lowercase();
+        if label != host {
+            from.remark(&format!("a host name is one DNS label here, so the process sees {label}"));
+        }
+        plan.put(&from, &at("hostname"), label);
+    }
+    write_temporary_folders(member, plan);
     commands::write(member, plan);
     if is_once(member, file) {
         plan.put(&service.node, &at("once"), true);
@@ -95,6 +102,21 @@ pub(super) fn write(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables:
         plan.put(from, &["processes", &name, "env", variable], value.as_str());
     }
     name_the_rest(member, plan);
+}
+
+/// A deploy refuses a `VOLUME` of the image that is neither mounted nor one of these folders.
+fn write_temporary_folders(member: &Member<'_, '_>, plan: &mut Plan) {
+    let (keys, path) = (&member.service.keys, ["processes", member.process.as_str(), "temporaryFolders"]);
+    for from in keys.get("tmpfs").items() {
+        if let Some(text) = from.text() {
+            plan.append(&from, &path, text.split(':').next().unwrap_or_default());
+        }
+    }
+    for from in keys.get("volumes").items().into_iter().filter(|from| from.peek()["type"] == "tmpfs") {
+        if let Some(target) = from.peek()["target"].as_str() {
+            plan.append(&member.service.node, &path, target);
+        }
+    }
 }
 
 /// Names the variables without a value, if the image lacks a part. One that only adds a suffix may stay unset.

@@ -27,7 +27,7 @@ fn each_service_is_a_process_that_keeps_its_name_and_its_order() {
         "blog: {image: 'blog:1', ports: ['80:8000'], depends_on: {setup: {condition: service_completed_successfully}}, \
                 environment: {QUEUE: 'amqp://my_queue:5672/my_queue'}, volumes: ['files:/srv']}, \
          setup: {image: tools, user: root, volumes: ['files:/srv:ro']}, \
-         my_queue: {image: rabbitmq, hostname: rabbit}",
+         my_queue: {image: rabbitmq, hostname: rabbit, tmpfs: '/spool:size=1m'}",
     );
     let want = json!({
         "image": "blog:1", "port": 8000, "hostNames": ["blog"], "after": ["setup"],
@@ -36,7 +36,9 @@ fn each_service_is_a_process_that_keeps_its_name_and_its_order() {
     let processes = &file["processes"];
     assert_eq!(processes["web"], want);
     assert!(processes["setup"]["once"] == true && processes["setup"]["volumes"][0]["readOnly"] == true);
-    assert_eq!(processes["my-queue"], json!({"image": "rabbitmq", "hostNames": ["rabbit"]}));
+    let queue =
+        json!({"image": "rabbitmq", "hostname": "rabbit", "hostNames": ["rabbit"], "temporaryFolders": ["/spool"]});
+    assert_eq!(processes["my-queue"], queue);
     assert_eq!((summary.whole, summary.root), (true, RootNeed::Yes), "{summary:?}");
 }
 

@@ -32,6 +32,27 @@ struct PodStats {
     pod_ref: Option<PodName>,
     memory: Option<MemoryStats>,
     volume: Option<Vec<FileSystem>>,
+    #[serde(rename = "ephemeral-storage")]
+    ephemeral_storage: Option<FileSystem>,
+    #[serde(rename = "process_stats")]
+    process_stats: Option<ProcessStats>,
+}
+
+#[derive(Deserialize)]
+struct ProcessStats {
+    process_count: Option<u64>,
+}
+
+/// What a pod takes of its node beside CPU and memory.
+pub struct PodUsage<'a> {
+    /// The pod's namespace.
+    pub namespace: &'a str,
+    /// The pod's name.
+    pub name: &'a str,
+    /// The bytes of its files outside of persistent volumes.
+    pub temporary_bytes: u64,
+    /// Its processes, without their threads.
+    pub processes: u64,
 }
 
 #[derive(Default, Deserialize)]
@@ -86,6 +107,16 @@ impl Summary {
         self.pods.iter().flatten().filter_map(|pod| {
             let PodName { namespace, name } = pod.pod_ref.as_ref()?;
             Some((namespace.as_str(), name.as_str(), pod.memory.as_ref()?.working_set_bytes))
+        })
+    }
+
+    /// The usage of each pod. A figure that is not measured is 0.
+    pub fn pod_usage(&self) -> impl Iterator<Item = PodUsage<'_>> {
+        self.pods.iter().flatten().filter_map(|pod| {
+            let PodName { namespace, name } = pod.pod_ref.as_ref()?;
+            let temporary_bytes = pod.ephemeral_storage.as_ref().and_then(|files| files.used_bytes).unwrap_or(0);
+            let processes = pod.process_stats.as_ref().and_then(|stats| stats.process_count).unwrap_or(0);
+            Some(PodUsage { namespace, name, temporary_bytes, processes })
         })
     }
 

@@ -68,5 +68,8 @@ async fn ask(client: &reqwest::Client, token: &str, node: &Node, settings: &Sett
     let mut answer = client.get(url).bearer_auth(token).send().await.map_err(|error| anyhow!(cause(error)))?;
     ensure!(answer.status().is_success(), "it responded with {}", answer.status());
     let body = http_client::read_bounded(&mut answer, LONGEST_SUMMARY).await?;
-    Ok(disks::judge(node.name(), &json::from_slice(&body).context("its summary is not valid")?, settings))
+    let summary = json::from_slice(&body).context("its summary is not valid")?;
+    let mut sights = disks::judge(node.name(), &summary, settings);
+    sights.extend(crate::limits::judge(node.name(), &summary));
+    Ok(sights)
 }

@@ -23,6 +23,7 @@ mod freshness;
 mod heartbeat;
 mod kubelets;
 mod ledger;
+mod limits;
 mod mail;
 mod message;
 mod notifier;

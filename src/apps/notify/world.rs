@@ -113,13 +113,16 @@ impl World {
         let (measured, expiring) = (lock(&self.measured).clone(), lock(&self.tokens).clone());
         let report = self.report.get(NAMESPACE, disk::CONFIG_MAP).and_then(|map| Report::from_config_map(&map));
         let report = report.unwrap_or_default();
+        let is_unmeasured = measured.as_ref().is_none_or(|measured| measured.error.is_some());
         let unseen = [
-            measured.as_ref().is_none_or(|measured| measured.error.is_some()).then_some(MEASURED),
+            is_unmeasured.then_some(MEASURED),
+            is_unmeasured.then_some(crate::limits::USAGE),
             report.disks.iter().any(|disk| disk.error.is_some()).then_some(usage::CLAIM),
             expiring.is_none().then_some(tokens::TOKEN),
         ];
         let stops = Sights::from_iter(all_apps.iter().filter_map(|app| usage::stop(app)));
         sights.extend(all_apps.iter().flat_map(|app| apps::judge(app)));
+        sights.extend(all_apps.iter().filter_map(|app| crate::limits::stops(app, now)));
         sights.extend(self.workloads.iter().flat_map(Cache::all).flat_map(|workload| platform::workload(&workload)));
         sights.extend(measured.unwrap_or_default().sights);
         sights.extend(expiring.unwrap_or_default());

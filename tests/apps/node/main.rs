@@ -152,6 +152,7 @@ fn main() -> ExitCode {
         unattended(test!(unattended::deploys::story)),
         unattended(test!(unattended::faults::story)),
         unattended(test!(unattended::full_disk::story)),
+        unattended(test!(unattended::full_tmp::story)),
         unattended(test!(unattended::full_volume::story)),
         unattended(test!(unattended::pg_upgrade::story)),
         unattended(test!(unattended::pull_requests::story)),

@@ -4,6 +4,7 @@
 pub(crate) mod deploys;
 pub(crate) mod faults;
 pub(crate) mod full_disk;
+pub(crate) mod full_tmp;
 pub(crate) mod full_volume;
 pub(crate) mod pg_upgrade;
 pub(crate) mod pull_requests;

@@ -78,6 +78,7 @@ fn unattended() -> Vec<Tier> {
         story("apps_node-deploys", "unattended::deploys"),
         story("apps_node-faults", "unattended::faults"),
         story("apps_node-full_disk", "unattended::full_disk"),
+        story("apps_node-full_tmp", "unattended::full_tmp"),
         story("apps_node-full_volume", "unattended::full_volume"),
         story("apps_node-pg_upgrade", "unattended::pg_upgrade"),
         story("apps_node-pull_requests", "unattended::pull_requests"),

@@ -61,6 +61,19 @@ said() {
 }
 untrusted=$(said UNTRUSTED)
 warm=$(said WAIT_WARM)
+allows_http=$(said ALLOW_HTTP)
+is_direct=false
+# Without TLS, a token goes only to this machine, and not through a proxy.
+if [ "$allows_http" = false ] && [ -n "$token$identity$identity_file$admin${ACTIONS_ID_TOKEN_REQUEST_URL:-}" ]; then
+    case $url in
+    [hH][tT][tT][pP][sS]://*) ;;
+    *)
+        printf %s "$url" | grep -Eqi '^http://(([a-z0-9.-]+\.)?localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$)' ||
+            fail "BUILDKIT_OPERATOR_BUILDD_URL has no TLS, so a token is not sent there: use https://, or set BUILDKIT_OPERATOR_ALLOW_HTTP=1"
+        is_direct=true
+        ;;
+    esac
+fi
 [ "$(said TUNNEL)" = false ] || fail "BUILDKIT_OPERATOR_TUNNEL is for \`bko-install build\`"
 
 arch=$(given ARCH)
@@ -135,6 +148,7 @@ post() {
     path=$1 seconds=$2 body=$3
     set -- -sS --fail-with-body -H @"$work/authorization" -d "$body" \
         --retry 100 --retry-max-time "$seconds" --retry-connrefused --max-time "$limit"
+    [ "$is_direct" = false ] || set -- "$@" --noproxy '*'
     case $url in https:*) set -- "$@" --cacert "$work/api-ca.pem" ;; esac
     if [ -n "$ip" ]; then
         case $url in *://api.*) set -- "$@" --connect-to "::$ip:" ;; esac

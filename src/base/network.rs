@@ -29,6 +29,14 @@ pub fn cidr(text: &str) -> Option<IpNet> {
     parse(text).filter(|_| prefix == "0" || !prefix.starts_with('0'))
 }
 
+/// Whether a host means this machine: `localhost`, a name below it (RFC 6761), or a loopback address, with or without
+/// brackets. Credentials travel in plain text only to such a host, unless a setting says otherwise.
+pub fn is_loopback_host(host: &str) -> bool {
+    let name = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    name == "localhost" || name.ends_with(".localhost") || address.is_ok_and(|it| it.to_canonical().is_loopback())
+}
+
 /// Whether a text is one network.
 pub fn is_network(text: &str) -> bool {
     parse(text).is_some()
@@ -59,6 +67,16 @@ impl Networks {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_this_machine_is_a_loopback_host() {
+        for host in ["localhost", "LocalHost.", "api.farm.localhost", "127.0.1.7", "::1", "[::1]", "::ffff:127.0.0.1"] {
+            assert!(is_loopback_host(host), "{host}");
+        }
+        for host in ["", "notlocalhost", "localhost.example.org", "127.0.0.1.example.org", "10.0.0.1", "0.0.0.0"] {
+            assert!(!is_loopback_host(host), "{host}");
+        }
+    }
 
     #[test]
     fn an_address_lies_in_its_networks() {

@@ -46,7 +46,7 @@ impl Database {
     }
 
     fn url(&self) -> String {
-        format!("postgres://{0}:{PASSWORD}@{ADDRESS}:{1}/{0}", self.name, self.postgres.port)
+        format!("postgres://{0}:{PASSWORD}@{ADDRESS}:{1}/{0}?sslmode=prefer", self.name, self.postgres.port)
     }
 
     fn store(&self) -> Store {

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use bko_runtime::http_client::is_below_localhost;
+use bko_base::network::is_loopback_host;
 use serde::{Deserialize, Serialize};
-use url::{Host, Url};
+use url::Url;
 
 /// A scheme, a host and a port. Plain HTTP leads only to this machine, so a credential may go to any of them.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -15,12 +15,7 @@ pub struct Address(Url);
 impl Address {
     /// Whether it is of this machine.
     pub(crate) fn is_loopback(&self) -> bool {
-        match self.0.host() {
-            Some(Host::Domain(name)) => name == "localhost" || is_below_localhost(name),
-            Some(Host::Ipv4(address)) => address.is_loopback(),
-            Some(Host::Ipv6(address)) => address.is_loopback(),
-            None => false,
-        }
+        self.0.host_str().is_some_and(is_loopback_host)
     }
 
     /// Its host, unless that is an IP address.

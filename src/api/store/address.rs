@@ -1,10 +1,12 @@
-//! Where the database is: a URL as libpq reads it. No error quotes any part of it.
+//! Where the database is: a URL as libpq reads it, except that `sslmode` defaults to `verify-full` for another machine.
+//! No error quotes any part of it.
 
 use std::path::Path;
 use std::time::Duration;
 
 use bko_api_core::problem::Problem;
 use bko_base::dns;
+use bko_base::network::is_loopback_host;
 use bko_sql::{Engine, Scope, Target};
 use bko_sql_core::Dialect;
 use deadpool_postgres::{Manager, Pool};
@@ -19,6 +21,10 @@ pub(crate) const CONNECTIONS: usize = 8;
 /// For one of several hosts, so that the next has its turn.
 const DIAL: Duration = Duration::from_secs(2);
 
+const NAME_THE_MODE: &str = "a URL without sslmode means verify-full; for a private authority, add its certificate to the \
+    Secret as ca.crt and ?sslmode=verify-full&sslrootcert=ca.crt to the URL; sslmode=require skips the verification, and \
+    sslmode=disable sends the password in plain text";
+
 /// What the files hold.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
@@ -32,6 +38,8 @@ pub(crate) struct Settings {
     config: Config,
     tls: rustls::ClientConfig,
     addresses: Vec<(String, u16)>,
+    /// Whether the server's certificate is verified only because the URL has no `sslmode`.
+    pub(crate) verifies_by_default: bool,
 }
 
 fn wrong(what: &str) -> Problem {
@@ -83,7 +91,9 @@ impl Address {
     pub(crate) fn settings(&self) -> Outcome<Settings> {
         let mut config = self.without_tls()?;
         let is_public = self.parameter("sslrootcert") == Some("system");
-        let mode = self.parameter("sslmode").unwrap_or(if is_public { "verify-full" } else { "prefer" });
+        let (addresses, named) = (addresses(&config)?, self.parameter("sslmode"));
+        let is_remote = addresses.iter().any(|(host, _)| !is_loopback_host(host));
+        let mode = named.unwrap_or(if is_public || is_remote { "verify-full" } else { "prefer" });
         config.ssl_mode(match mode {
             _ if is_public && mode != "verify-full" => return Err(wrong("sslrootcert=system needs verify-full")),
             "disable" => SslMode::Disable,
@@ -96,7 +106,7 @@ impl Address {
         config.connect_timeout(DIAL).keepalives_idle(Duration::from_secs(60));
         let tls = bko_sql::tls::config(self.authorities.as_deref(), mode == "verify-full");
         let tls = tls.map_err(|_| wrong("sslrootcert contains no PEM certificate"))?;
-        Ok(Settings { addresses: addresses(&config)?, config, tls })
+        Ok(Settings { addresses, config, tls, verifies_by_default: named.is_none() && is_remote && !is_public })
     }
 
     /// The driver knows neither `sslrootcert` nor the modes that verify.
@@ -143,7 +153,12 @@ impl Settings {
                 Err(_) => {}
             }
         }
-        Err(unavailable(format!("cannot be reached: {why}")))
+        Err(self.unreachable(&why))
+    }
+
+    fn unreachable(&self, why: &str) -> Problem {
+        let problem = unavailable(format!("cannot be reached: {why}"));
+        if self.verifies_by_default { problem.hint(NAME_THE_MODE) } else { problem }
     }
 
     async fn engine_at(&self, address: &(String, u16)) -> Result<Box<dyn Engine>, bko_sql_core::Problem> {
@@ -174,7 +189,7 @@ impl Settings {
             let cause = std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string);
             let refusal =
                 error.as_db_error().map(|it| format!("the login was rejected (SQLSTATE {})", it.code().code()));
-            unavailable(format!("cannot be reached: {}", refusal.unwrap_or(cause)))
+            self.unreachable(&refusal.unwrap_or(cause))
         })?;
         tokio::spawn(connection);
         Ok(client)
@@ -203,7 +218,20 @@ mod tests {
         assert_eq!(read.addresses, [("one".to_owned(), 5432), ("::1".to_owned(), 6432)]);
         assert_eq!((read.config.get_password(), read.config.get_dbname()), (Some(&b"a@b?c"[..]), Some("d")));
         assert_eq!(read.config.get_ssl_mode(), SslMode::Require);
-        assert_eq!(settings("postgresql://u@h").unwrap().config.get_ssl_mode(), SslMode::Prefer);
+    }
+
+    #[test]
+    fn plain_text_needs_loopback_or_an_explicit_mode() {
+        for (rest, mode, verifies_by_default) in [
+            ("h/d", SslMode::Require, true),
+            ("127.0.0.1,192.0.2.1/d", SslMode::Require, true),
+            ("localhost,[::1]/d", SslMode::Prefer, false),
+            ("h/d?sslmode=prefer", SslMode::Prefer, false),
+            ("h/d?sslmode=disable", SslMode::Disable, false),
+        ] {
+            let read = settings(&format!("postgresql://u@{rest}")).unwrap();
+            assert_eq!((read.config.get_ssl_mode(), read.verifies_by_default), (mode, verifies_by_default), "{rest}");
+        }
     }
 
     #[test]

@@ -29,6 +29,11 @@ impl Database {
         Ok(Self { settings: Address::of(key)?.settings()? })
     }
 
+    /// Logs in, if the URL leaves it to the default that the server's certificate is verified.
+    pub async fn try_default_tls(&self) -> Outcome<()> {
+        if self.settings.verifies_by_default { self.settings.client().await.map(drop) } else { Ok(()) }
+    }
+
     /// Writes all rows as they were at one moment. Consoles go on meanwhile.
     pub async fn dump(&self, to: impl AsyncWrite + Unpin) -> Outcome<Summary> {
         dump::write(&self.settings.client().await?, to).await

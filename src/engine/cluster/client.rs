@@ -172,6 +172,10 @@ pub enum ConnectError {
     },
 }
 
+fn is_remote_without_tls(address: &str) -> bool {
+    address.parse().is_ok_and(|url| !fields::is_protected(&url))
+}
+
 impl ConnectError {
     /// How to mend it.
     pub fn hint(&self) -> String {
@@ -213,6 +217,11 @@ impl ConnectError {
             Self::Credentials { why, .. } if why.contains("UnsupportedCertVersion") => {
                 "the client certificate uses X.509 version 1: issue it again with an extension, such as \
                      extendedKeyUsage=clientAuth, or use a token"
+                    .into()
+            }
+            Self::Unauthorized { address } | Self::Forbidden { address, .. } if is_remote_without_tls(address) => {
+                "credentials are not sent to another machine over http://: use https:// in the kubeconfig's server, or \
+                 forward a port of 127.0.0.1 to it"
                     .into()
             }
             Self::Credentials { .. } | Self::Unauthorized { .. } => {

@@ -9,6 +9,7 @@ use bko_engine::cli::exit::{Code, Failure};
 use bko_runtime::http_client::{Http, Pinned};
 use clap::Args;
 
+use super::key::yes_or_no;
 use crate::client::{
     self, Api, BaseUrl, CertificatesError, GatewayOverride, Mint, TlsError, Token, TokenSource, api_trust, pem,
 };
@@ -27,6 +28,9 @@ pub(super) struct ApiArgs {
     // Read later: clap shows a value that it refuses, and there may be a password in it.
     #[arg(long, env = "BUILDKIT_OPERATOR_BUILDD_URL", value_name = "URL", hide_env_values = true)]
     buildd_url: Option<String>,
+    /// Send tokens over http:// to another machine, where anybody on the way can read them
+    #[arg(long, env = "BUILDKIT_OPERATOR_ALLOW_HTTP", value_parser = yes_or_no)]
+    allow_http: bool,
     /// Folder with the client certificate: ca.pem, cert.pem, key.pem
     #[arg(long, env = "BUILDKIT_OPERATOR_CLIENT_CERTS", value_name = "DIR", value_parser = folder)]
     client_certs: Option<PathBuf>,
@@ -152,7 +156,19 @@ impl ApiArgs {
         let domain = gateway.host.or_else(|| host.strip_prefix("api.").map(str::to_owned));
         let pinned = gateway.address.zip(domain).map(|(address, domain)| Pinned { domain, address });
         let admin = token("BUILDKIT_OPERATOR_ADMIN_TOKEN", self.admin_token.as_ref())?;
-        Ok(Api { base, http: Http::new(trust, pinned), token: self.token()?, admin })
+        let (mut http, token) = (Http::new(trust, pinned), self.token()?);
+        let has_credential = admin.is_some() || !matches!(token, TokenSource::Nobody);
+        if has_credential && base.is_plain_http() && !self.allow_http {
+            if !base.is_protected() {
+                return Err(usage(format!("{base} has no TLS, so a token is not sent there")).hint(
+                    "use the https:// address that `bko-install credentials` prints; if you trust the whole network \
+                     on the way, set BUILDKIT_OPERATOR_ALLOW_HTTP=1",
+                ));
+            }
+            // A proxy may be on another machine, and would get the token in plain text.
+            http = http.without_proxies();
+        }
+        Ok(Api { base, http, token, admin })
     }
 
     /// The caller's credential. A token takes precedence over an identity.

@@ -1,11 +1,11 @@
 //! The routing API as a client sees it: one call each, no retries.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use bko_base::network::is_loopback_host;
 use bko_base::printable::line;
 use bko_runtime::http_client::{Http, HttpError, Response};
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -68,13 +68,15 @@ impl FromStr for BaseUrl {
 }
 
 impl BaseUrl {
-    /// Whether answers are safe from tampering, because the connection uses TLS or is local.
+    /// Whether it is an address with `http://`.
+    pub fn is_plain_http(&self) -> bool {
+        matches!(&self.0, Place::Url(url) if url.parse::<Uri>().is_ok_and(|uri| uri.scheme_str() == Some("http")))
+    }
+
+    /// Whether nobody else can read or change calls and answers, because the connection uses TLS or is local.
     pub fn is_protected(&self) -> bool {
         let Place::Url(url) = &self.0 else { return true };
-        let Ok(uri) = url.parse::<Uri>() else { return false };
-        let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
-        let local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        uri.scheme_str() == Some("https") || local
+        !self.is_plain_http() || url.parse::<Uri>().is_ok_and(|uri| uri.host().is_some_and(is_loopback_host))
     }
 }
 

@@ -83,6 +83,7 @@ pub async fn of_cluster(client: &kube::Client, request: &Request) -> Result<Hand
     let url = match (&request.url, &host) {
         (Some(url), _) => url.to_string(),
         (None, Some(host)) if installed.api_tls => format!("https://api.{host}:{port}"),
+        (None, None) if installed.api_tls => format!("https://buildkit-operator-buildd.{operator}.svc:8443"),
         (None, _) => format!("http://buildkit-operator-buildd.{operator}.svc:8080"),
     };
     let forward = host.as_ref().and_then(|host| port_forward(host, operator, GATEWAY_SERVICE, port.into()));

@@ -74,6 +74,12 @@ impl Http {
         Self { tls, proxies: Matcher::from_env(), pinned }
     }
 
+    /// The same client, which ignores the proxies of the environment.
+    #[must_use]
+    pub fn without_proxies(self) -> Self {
+        Self { proxies: Matcher::builder().build(), ..self }
+    }
+
     /// Sends one request and reads the whole answer. Does not follow redirects.
     pub async fn send(
         &self,

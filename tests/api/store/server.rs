@@ -114,9 +114,11 @@ async fn a_store_tells_of_an_outage_and_outlasts_it(_: Arc<Cluster>) -> Result<(
 async fn a_store_checks_certificates_as_its_url_says(_: Arc<Cluster>) -> Result<()> {
     let database = Database::empty("store_tls").await?;
     std::fs::write(format!("{ROOT}/store-ca.crt"), &database.postgres.ca)?;
-    let (store, url) = (database.store(), database.url());
+    let (store, url) = (database.store(), database.url().replace("?sslmode=prefer", ""));
     let unnamed = url.replace(ADDRESS, "127.0.0.2");
     for (url, query, is_trusted) in [
+        (&url, "", false),
+        (&url, "sslrootcert=store-ca.crt", true),
         (&url, "sslmode=verify-full", false),
         (&unnamed, "sslmode=verify-full&sslrootcert=store-ca.crt", false),
         (&unnamed, "sslmode=verify-ca&sslrootcert=store-ca.crt", true),
@@ -134,14 +136,25 @@ async fn a_store_checks_certificates_as_its_url_says(_: Arc<Cluster>) -> Result<
             tells(store.connect().await, "the TLS handshake failed")?;
         }
     }
-    Ok(())
+    // What `cluster init` asks before an upgrade.
+    let tried = async |query: &str| {
+        let read = |key: &str| Some(if key == "url" { format!("{url}?{query}") } else { database.postgres.ca.clone() });
+        bko_api_store::Database::of(read)?.try_default_tls().await
+    };
+    let hint = tried("").await.unwrap_err().hint.unwrap_or_default();
+    ensure!(hint.contains("sslrootcert=ca.crt"), "{hint}");
+    tried("sslrootcert=ca.crt").await?;
+    Ok(tried("sslmode=require").await?)
 }
 
-/// PgBouncer offers no TLS here, which a URL without `sslmode` accepts.
+/// PgBouncer offers no TLS here, which only an explicit `sslmode` accepts.
 async fn a_store_works_behind_a_pooler(_: Arc<Cluster>) -> Result<()> {
     let database = Database::empty("store_pooled").await?;
     let port = database.postgres.pooler(database.name, PASSWORD).await?;
-    std::fs::write(&database.url_file, format!("postgres://store_pooled:{PASSWORD}@{ADDRESS}:{port}/store_pooled"))?;
+    let url = format!("postgres://store_pooled:{PASSWORD}@{ADDRESS}:{port}/store_pooled");
+    std::fs::write(&database.url_file, &url)?;
+    tells(database.store().connect().await, "cannot be reached")?;
+    std::fs::write(&database.url_file, format!("{url}?sslmode=prefer"))?;
     let store = database.connected().await?;
     tokio::try_join!(add(&store, "ada@example.org", None), add(&store, "bob@example.org", None))?;
     assert_eq!(database.sql("select count(*) from people").await?, "2");

@@ -190,6 +190,7 @@ async fn proxies_of_the_environment_are_used() {
         let (address, heads) = proxy().await;
         let mut command = farm.build(&[]);
         command.env("BUILDKIT_OPERATOR_BUILDD_URL", url).env(variable, format!("http://{address}"));
+        command.env("BUILDKIT_OPERATOR_ALLOW_HTTP", "1");
         ends_with(0, command).await;
         let heads = heads.lock().unwrap().clone();
         assert_eq!(heads.len(), 2, "{heads:?}");
@@ -198,6 +199,11 @@ async fn proxies_of_the_environment_are_used() {
     let (address, heads) = proxy().await;
     let mut command = farm.build(&[]);
     command.env("http_proxy", format!("http://{address}")).env("no_proxy", "127.0.0.1");
+    command.env("BUILDKIT_OPERATOR_ALLOW_HTTP", "1");
+    ends_with(0, command).await;
+    // A token for this machine does not pass a proxy in plain text.
+    let mut command = farm.build(&[]);
+    command.env("http_proxy", format!("http://{address}"));
     ends_with(0, command).await;
     assert!(heads.lock().unwrap().is_empty());
     farm.is_clean();
@@ -215,7 +221,7 @@ async fn a_tunnel_reaches_a_daemon_that_only_the_proxy_can_find() {
     for (builder, variable) in [("buildx", "BUILDKIT_OPERATOR_HTTP_PROXY"), ("buildctl", "https_proxy")] {
         let (address, heads) = proxy().await;
         let mut command = build(builder, variable, &address.to_string());
-        command.env("http_proxy", format!("http://{address}"));
+        command.env("http_proxy", format!("http://{address}")).env("BUILDKIT_OPERATOR_ALLOW_HTTP", "1");
         ends_with(0, command).await;
         let heads = heads.lock().unwrap().clone();
         let tunnels = heads.iter().filter(|head| head.starts_with("CONNECT buildkitd-")).count();

@@ -412,6 +412,7 @@ async fn the_script_refuses_what_it_cannot_honour_before_anybody_is_called() {
         ("CLIENT_CERTS", "/no/such/folder", "must be a folder with ca.pem"),
         ("KEY", "", "BUILDKIT_OPERATOR_KEY is not set"),
         ("BUILDD_URL", "", "BUILDKIT_OPERATOR_BUILDD_URL is not set"),
+        ("BUILDD_URL", "http://farm.invalid:8080", "has no TLS, so a token is not sent"),
         ("REPO", "", "BUILDKIT_OPERATOR_REPO is not set"),
     ] {
         let mut command = noting(&farm, "dash");

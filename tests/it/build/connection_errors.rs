@@ -111,7 +111,7 @@ async fn a_proxy_that_was_used_is_named_and_its_password_is_not() {
         let command = |wait: &str| {
             let mut command = farm.build(&["--route-wait", wait]);
             command.env("BUILDKIT_OPERATOR_BUILDD_URL", url).env("BUILDKIT_OPERATOR_GATEWAY_IP", "");
-            command.env(variable, format!("http://user:hunter2@{proxy}"));
+            command.env(variable, format!("http://user:hunter2@{proxy}")).env("BUILDKIT_OPERATOR_ALLOW_HTTP", "1");
             command
         };
         let printed =

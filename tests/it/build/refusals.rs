@@ -91,7 +91,8 @@ async fn a_wrong_address_is_told() {
             &["no build farm found: none is running on this host", "`bko-install up`", "BUILDKIT_OPERATOR_BUILDD_URL"],
         ),
         ("http://127.0.0.1:1", 4, &["cannot connect to 127.0.0.1:1", "BUILDKIT_OPERATOR_BUILDD_URL"]),
-        ("http://nowhere.invalid", 4, &["cannot resolve \"nowhere.invalid\"", "BUILDKIT_OPERATOR_BUILDD_URL"]),
+        ("http://nowhere.invalid", 2, &["has no TLS, so a token is not sent", "BUILDKIT_OPERATOR_ALLOW_HTTP=1"]),
+        ("https://nowhere.invalid", 4, &["cannot resolve \"nowhere.invalid\"", "BUILDKIT_OPERATOR_BUILDD_URL"]),
         (&format!("http://{}/else/where", farm.server.address), 1, &["returned 404", "check that this is the address"]),
     ] {
         let command = |wait: &str| {

@@ -4,6 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bko_base::network::is_loopback_host;
 use http::{HeaderValue, Uri};
 use kube::Config;
 use kube::config::{AuthInfo, Cluster, ExecAuthCluster};
@@ -143,6 +144,22 @@ pub(super) fn cluster(
     Ok((config, proxy))
 }
 
+/// Whether credentials may be sent to this server.
+pub(super) fn is_protected(url: &Uri) -> bool {
+    url.scheme_str() == Some("https") || url.host().is_some_and(is_loopback_host)
+}
+
+/// Removes the credentials for a server on another machine that has no TLS. kubectl sends none there either, and
+/// `kubectl proxy` needs none.
+pub(super) fn withhold_credentials(config: &mut Config, token_file: &mut Option<TokenFile>) {
+    if is_protected(&config.cluster_url) {
+        return;
+    }
+    let mut fields = Fields::of(&config.auth_info);
+    fields.0.retain(|name, _| name == "as" || name.starts_with("as-"));
+    (config.auth_info, *token_file) = (fields.into_entry(), None);
+}
+
 /// kubectl takes an address without a scheme for plain HTTP, and then leaves out certificates and
 /// credentials. That suits `kubectl proxy`, and is a slip wherever the kubeconfig has either.
 fn url(server: &str, wants_tls: bool) -> Result<Uri, &'static str> {
@@ -163,6 +180,23 @@ fn url(server: &str, wants_tls: bool) -> Result<Uri, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_go_without_tls_only_to_this_machine() {
+        let sent = |server: &str| {
+            let user = serde_json::json!({
+                "token": "t", "username": "u", "password": "p", "exec": {"command": "login"}, "as": "ada",
+            });
+            let mut config = Config::new(url(server, true).unwrap());
+            config.auth_info = bko_base::json::from_value(&user).unwrap();
+            withhold_credentials(&mut config, &mut None);
+            let AuthInfo { token, password, exec, impersonate, .. } = config.auth_info;
+            assert_eq!(impersonate.as_deref(), Some("ada"));
+            [token.is_some(), password.is_some(), exec.is_some()]
+        };
+        assert_eq!(["https://h", "http://127.0.0.1:8001", "http://[::1]:8001"].map(sent), [[true; 3]; 3]);
+        assert_eq!(["http://h:8001", "HTTP://192.0.2.1"].map(sent), [[false; 3]; 2]);
+    }
 
     #[test]
     fn a_server_is_a_url_or_is_refused() {

@@ -39,11 +39,12 @@ pub(super) fn access(options: &ConnectOptions<'_>) -> Result<Access, ConnectErro
         let (file, name) = (file.clone(), name.to_owned());
         move |BadField { field, why }| ConnectError::Field { file, what, name, field, why }
     };
-    let (auth_info, token_file) = fields::user(user.and_then(|user| user.auth_info.clone()).unwrap_or_default())
+    let (auth_info, mut token_file) = fields::user(user.and_then(|user| user.auth_info.clone()).unwrap_or_default())
         .map_err(wrong("user", context.user.as_deref().unwrap_or_default()))?;
     let cluster = cluster.and_then(|cluster| cluster.cluster.clone()).unwrap_or_default();
     let (mut config, proxy) =
         fields::cluster(cluster, auth_info, token_file.is_some()).map_err(wrong("cluster", &context.cluster))?;
+    fields::withhold_credentials(&mut config, &mut token_file);
     if let Some(namespace) = context.namespace.filter(|namespace| !namespace.is_empty()) {
         config.default_namespace = namespace;
     }

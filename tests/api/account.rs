@@ -72,7 +72,8 @@ async fn a_browsers_apps_end_with_it(console: &Console) -> Result<()> {
     let cookie = lost.cookies(&console.ip).into_iter().find(|(name, _)| name == "shpyrd_session");
     let (_, cookie) = cookie.context("the browser has no session")?;
     // No edge runs here, so the test does what the console would do for one.
-    let store = Store::new(Some(format!("{ROOT}/console-{}.url", console.name).into()));
+    let store =
+        Store::new(Some(format!("{ROOT}/console-{}.url", console.name).into()), crate::console::KEY.as_bytes())?;
     store.connect().await?;
     let code = store.edge_code(&Hash::of(&cookie), scope, "state").await?.context("no code")?;
     let at_app = store.redeem_edge_code(&code.0, scope, "state").await?.context("no session at the app")?;

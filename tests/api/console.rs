@@ -26,7 +26,11 @@ pub(crate) struct Setup {
     pub(crate) account: String,
     /// A URL.
     pub(crate) database: Option<String>,
+    /// What the Secret `bko-console-key` would hold.
+    pub(crate) key: &'static str,
 }
+
+pub(crate) const KEY: &str = "the key of all consoles in tests";
 
 pub(crate) struct Console {
     pub(crate) installation: &'static Installation,
@@ -54,7 +58,7 @@ impl Setup {
         let ip = format!("127.0.1.{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let (mut settings, account) = (installation.settings.clone(), installation.account.clone());
         settings["url"] = json!(format!("http://{ip}:8082"));
-        Ok(Self { installation, name: name.into(), ip, settings, account, database: None })
+        Ok(Self { installation, name: name.into(), ip, settings, account, database: None, key: KEY })
     }
 
     /// With an empty database of its name.
@@ -75,7 +79,7 @@ impl Setup {
         let (Self { installation, name, ip, .. }, mut command) = (self, Command::new(executable()?));
         command.args(["server", "--roles=console", "--kubeconfig", &self.account]);
         command.arg("--config").arg(self.write("json", &self.settings.to_string())?);
-        command.arg("--key-file").arg(self.write("key", "the key of all consoles in tests")?);
+        command.arg("--key-file").arg(self.write("key", self.key)?);
         if let Some(url) = &self.database {
             command.arg("--database-url-file").arg(self.write("url", url)?);
         }

@@ -16,6 +16,8 @@ use bko_testkit::postgres::Postgres;
 use bko_testkit::{ADDRESS, Cluster, ROOT, Test};
 use tokio::sync::OnceCell;
 
+use crate::console::KEY;
+
 const PASSWORD: &str = "canary-store-4Kq";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
@@ -50,7 +52,7 @@ impl Database {
     }
 
     fn store(&self) -> Store {
-        Store::new(Some(self.url_file.clone()))
+        Store::new(Some(self.url_file.clone()), KEY.as_bytes()).unwrap()
     }
 
     async fn connected(&self) -> Result<Store> {

@@ -7,17 +7,20 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::sign_in::by_password;
-use bko_testkit::{Cluster, Test, test};
+use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
 use self::account::Account;
 use crate::actors::{PASSWORD, Terminal, browser, column, email, mentions};
-use crate::console::Console;
+use crate::console::{Console, Setup};
 
 const FORBIDDEN: (u16, &str) = (403, "Forbidden");
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    let mut tests = vec![test!(a_second_factor_is_required_set_up_used_and_reset).guard()];
+    let mut tests = vec![
+        test!(a_second_factor_is_required_set_up_used_and_reset).guard(),
+        test!(keys_are_stored_encrypted).guard(),
+    ];
     tests.extend(variants::tests());
     tests
 }
@@ -32,6 +35,45 @@ async fn a_second_factor_is_required_set_up_used_and_reset(cluster: Arc<Cluster>
         the_audit_trail_has_it_all_and_no_secret(console, &ana).await.context("the audit trail")
     };
     console.explained(story.await)
+}
+
+async fn keys_are_stored_encrypted(cluster: Arc<Cluster>) -> Result<()> {
+    let source = Setup::with_database(&cluster, "two_factor_plain").await?;
+    let whole = |setup: &Setup| bko_api_store::Database::of(|key| setup.database.clone().filter(|_| key == "url"));
+    let dump = async |setup: &Setup| {
+        let mut bytes = Vec::new();
+        whole(setup)?.dump(&mut bytes).await?;
+        anyhow::Ok(String::from_utf8(bytes)?)
+    };
+    let console = &source.start().await?;
+    let mut ana = console.explained(Account::new(console, "ana").await)?;
+    let (key, encrypted) = (ana.app.key.clone(), dump(&source).await?);
+    ensure!(!encrypted.contains(&key), "the dump has the key");
+
+    // A dump as 0.3.0 writes it.
+    console.process.kill()?;
+    let as_released = format!("UPDATE bko_console.people SET totp_key = '{key}'");
+    console.installation.postgres.sql("two_factor_plain", &as_released).await?;
+    let target = Setup::with_database(&cluster, "two_factor_upgraded").await?;
+    whole(&target)?.load(dump(&source).await?.as_bytes(), false).await?;
+    ensure!(dump(&target).await?.contains(&key));
+    let upgraded = &target.start().await?;
+    eventually("the console has encrypted the key", async || {
+        ensure!(!dump(&target).await?.contains(&key), "it is in plain text");
+        Ok(())
+    })
+    .await?;
+    let code = ana.app.next_code().await;
+    upgraded.explained(ana.sign_in(upgraded, &code, 200).await)?;
+
+    // With another key, the password alone is still not enough.
+    let mut other = Setup::with_database(&cluster, "two_factor_moved").await?;
+    other.key = "the key of another installation's console";
+    whole(&other)?.load(encrypted.as_bytes(), false).await?;
+    let moved = &other.start().await?;
+    let (browser, form) = ana.challenge(moved).await?;
+    mentions(&browser.submit(&form, &[("code", code.as_str())]).await?.body, &["had another key"])?;
+    moved.explained(ana.sign_in(moved, &ana.recovery_codes[0], 200).await).map(drop)
 }
 
 async fn the_requirement_leaves_only_the_setup(console: &Console) -> Result<Account> {

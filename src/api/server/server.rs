@@ -103,7 +103,7 @@ pub(crate) fn start(
     let Parts { mut states, work, internal, sites, projects } = Parts::start(server, &settings, parts, registry)?;
     let (metrics, clock, has_database) =
         (Metrics::register(registry), server.clock.clone(), database_url_file.is_some());
-    let store = Store::new(database_url_file);
+    let store = Store::new(database_url_file, &key)?;
     let admin_sessions = AdminSessions::new(&key, server.client.clone(), clock.clone())?;
     let first_pass = FirstPass::new(projects.clone());
     let console = Arc::new(Console {

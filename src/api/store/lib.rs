@@ -3,13 +3,13 @@
 //! A [`Store`] exists without its database, and [`Store::run`] keeps trying to reach and migrate it. Each other method
 //! checks its input and is one transaction. While the database cannot be used, it fails with
 //! [`Reason::DatabaseUnavailable`] and the cause. Secrets are made here, and only their hashes are stored,
-//! except for TOTP keys, which verifying a code needs.
+//! except for TOTP keys, which verifying a code needs and which are encrypted.
 //!
 //! | | |
 //! |---|---|
 //! | `address`, `schema`, `transaction` | the URL, the migrations, and statements with their time limits |
 //! | `people`, `teams`, `grants`, `import` | who there is, and with which roles |
-//! | `credentials`, `tokens`, `sessions`, `devices`, `two_factor`, `attempts` | how they show who they are |
+//! | `credentials`, `tokens`, `sessions`, `devices`, `two_factor`, `cipher`, `attempts` | how they show who they are |
 //! | `account` | a person's groups, and where the person is signed in |
 //! | `lifetimes` | which project of a name a role or a token belongs to |
 //! | `audit` | what they did |
@@ -20,6 +20,7 @@ mod address;
 mod admitted;
 mod attempts;
 mod audit;
+mod cipher;
 mod credentials;
 mod database;
 mod devices;
@@ -53,10 +54,10 @@ pub use dump::Summary;
 pub use load::Loaded;
 pub use sessions::{Identity, Login, Session};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
-#[doc(hidden)]
-pub use two_factor::SecondFactor;
+pub use two_factor::{SecondFactor, TotpKey};
 
 use crate::address::Address;
+use crate::cipher::Cipher;
 use crate::transaction::Transaction;
 
 /// For a connection, and for each statement.
@@ -84,6 +85,7 @@ type Outcome<T> = Result<T, Problem>;
 pub struct Store {
     url_file: Option<PathBuf>,
     migrations: Vec<schema::File>,
+    cipher: Arc<Cipher>,
     /// The connections to a migrated database, or why there are none.
     state: watch::Sender<Outcome<(Address, Pool)>>,
     /// Told when a call fails, so that the cause is looked for at once.
@@ -92,8 +94,9 @@ pub struct Store {
 }
 
 impl Store {
-    /// One that is not connected yet. Without a file it never will be.
-    pub fn new(url_file: Option<PathBuf>) -> Self {
+    /// One that is not connected yet. Without a file it never will be. The console's key encrypts TOTP keys.
+    pub fn new(url_file: Option<PathBuf>, console_key: &[u8]) -> Outcome<Self> {
+        let cipher = Arc::new(Cipher::derive(console_key)?);
         let problem = match url_file {
             Some(_) => unavailable("is not connected yet"),
             None => unavailable("is not configured").hint(
@@ -102,7 +105,7 @@ impl Store {
         };
         let strangers = Arc::new(Semaphore::new(OF_STRANGERS));
         let (migrations, state) = (schema::FILES.to_vec(), watch::Sender::new(Err(problem)));
-        Self { url_file, migrations, state, trouble: Arc::default(), strangers }
+        Ok(Self { url_file, migrations, cipher, state, trouble: Arc::default(), strangers })
     }
 
     /// The store of a later release, which has one more migration.
@@ -148,7 +151,7 @@ impl Store {
             _ => {}
         }
         drop(self.state.send_replace(state));
-        self.state()
+        self.encrypt_totp_keys().await
     }
 
     /// Deletes what has expired. Nothing depends on it: no call takes an expired row.
@@ -194,7 +197,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn strangers_wait_for_each_other_and_nobody_else_waits_for_them() {
-        let (store, mut turns) = (Store::new(None), Vec::new());
+        let (store, mut turns) = (Store::new(None, b"key").unwrap(), Vec::new());
         for _ in 0..OF_STRANGERS {
             turns.push(store.strangers_turn().await.unwrap());
         }

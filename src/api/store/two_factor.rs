@@ -8,6 +8,7 @@ use bko_api_core::two_factor::{Code, RECOVERY_CODES, RecoveryCodes, TwoFactor, T
 use bko_api_core::valid::Secret;
 use serde::Deserialize;
 
+use crate::cipher::{self, Cipher};
 use crate::sessions::BROWSER;
 use crate::transaction::Transaction;
 use crate::{Hash, Login, Outcome, Session, Store, credentials};
@@ -17,14 +18,23 @@ const STATE: &str = r#"
     cardinality(recovery_codes) AS "recoveryCodesLeft", (SELECT requires_two_factor FROM workspace) AS required
   FROM people WHERE id = $1::uuid"#;
 
-const KEY: &str = "SELECT totp_key AS key FROM people WHERE id = $1::uuid AND totp_key IS NOT NULL";
+const KEY: &str = "SELECT id AS person, totp_key AS key FROM people WHERE id = $1::uuid AND totp_key IS NOT NULL";
+
+const PLAIN_KEYS: &str = "SELECT id AS person, totp_key AS key FROM people WHERE NOT starts_with(totp_key, $1)";
+
+/// Changes nothing if another replica, or the person, has changed the key since it was read.
+const REPLACE_KEY: &str = "UPDATE people SET totp_key = $3 WHERE id = $1::uuid AND totp_key = $2";
+
+const CANCEL_PLAIN_SETUPS: &str = "
+  UPDATE sessions SET pending_totp_key = NULL, pending_totp_expires_at = NULL WHERE NOT starts_with(pending_totp_key, $1)";
 
 const START_SETUP: &str = "
   UPDATE sessions SET pending_totp_key = $2, pending_totp_expires_at = now() + interval '30 minutes'
   WHERE hash = $1 AND expires_at > now() RETURNING id";
 
 const PENDING_KEY: &str = "
-  SELECT pending_totp_key AS key FROM sessions WHERE hash = $1 AND expires_at > now() AND pending_totp_expires_at > now()";
+  SELECT person, pending_totp_key AS key FROM sessions
+  WHERE hash = $1 AND expires_at > now() AND pending_totp_expires_at > now()";
 
 const ENABLE: &str = "
   UPDATE people SET totp_key = $2, totp_enabled_at = now(), totp_last_step = $3
@@ -52,9 +62,24 @@ pub enum SecondFactor {
     Recovery(Secret),
 }
 
+/// The key of a person's authenticator app.
+pub enum TotpKey {
+    /// In Base32.
+    Usable(Secret),
+    /// It was encrypted with another console key. The person still has a second factor: the recovery codes.
+    Undecryptable,
+}
+
 #[derive(Deserialize)]
-struct Key {
-    key: Secret,
+struct StoredKey {
+    person: String,
+    key: String,
+}
+
+impl StoredKey {
+    fn decrypt(&self, cipher: &Cipher) -> Option<Secret> {
+        cipher.decrypt(&self.person, &self.key)
+    }
 }
 
 #[doc(hidden)]
@@ -67,10 +92,27 @@ impl Store {
     }
 
     /// The TOTP key of a person who has enabled two-factor authentication.
-    pub async fn totp_key(&self, login: &Login) -> Outcome<Option<Secret>> {
+    pub async fn totp_key(&self, login: &Login) -> Outcome<Option<TotpKey>> {
         let db = self.begin().await?;
-        let found: Option<Key> = db.first(KEY, &[&login.person]).await?;
-        db.commit(found.map(|found| found.key)).await
+        let found: Option<StoredKey> = db.first(KEY, &[&login.person]).await?;
+        db.commit(found.map(|found| found.decrypt(&self.cipher).map_or(TotpKey::Undecryptable, TotpKey::Usable))).await
+    }
+
+    /// Encrypts the keys that an earlier release has stored, which a loaded dump can bring back at any time.
+    ///
+    /// This is no numbered migration, because the dump that is kept before one would preserve the keys in plain text.
+    pub(crate) async fn encrypt_totp_keys(&self) -> Outcome<()> {
+        let db = self.begin().await?;
+        let plain: Vec<StoredKey> = db.all(PLAIN_KEYS, &[&cipher::PREFIX]).await?;
+        db.run(CANCEL_PLAIN_SETUPS, &[&cipher::PREFIX]).await?;
+        db.commit(()).await?;
+        for StoredKey { person, key } in plain {
+            let encrypted = self.cipher.encrypt(&person, &Secret(key.clone()))?;
+            let db = self.begin_alone().await?;
+            db.run(REPLACE_KEY, &[&person, &key, &encrypted]).await?;
+            db.commit(()).await?;
+        }
+        Ok(())
     }
 
     /// Keeps a new key with the session until a code confirms it.
@@ -80,14 +122,14 @@ impl Store {
             return Err(already_enabled());
         }
         db.current(session).await?;
-        db.run(START_SETUP, &[&session.0, &key.0]).await?;
+        db.run(START_SETUP, &[&session.0, &self.cipher.encrypt(&login.person, key)?]).await?;
         db.commit(()).await
     }
 
     /// The key that this session is setting up.
     pub async fn pending_totp_key(&self, session: &Hash) -> Outcome<Secret> {
         let db = self.begin().await?;
-        let key = db.pending_totp_key(session).await?;
+        let key = db.pending_totp_key(session, &self.cipher).await?;
         db.commit(key).await
     }
 
@@ -96,10 +138,10 @@ impl Store {
     pub async fn enable_two_factor(&self, session: &Hash, key: &Secret, step: i64) -> Outcome<RecoveryCodes> {
         let db = self.begin_alone().await?;
         let current = db.current(session).await?;
-        if db.pending_totp_key(session).await? != *key {
+        if db.pending_totp_key(session, &self.cipher).await? != *key {
             return Err(no_setup());
         }
-        if !db.run(ENABLE, &[&current.person, &key.0, &step]).await? {
+        if !db.run(ENABLE, &[&current.person, &self.cipher.encrypt(&current.person, key)?, &step]).await? {
             return Err(already_enabled());
         }
         db.run(END_SETUP, &[&session.0]).await?;
@@ -162,7 +204,13 @@ impl Store {
     async fn begin_with(&self, login: &Login, factor: &SecondFactor) -> Outcome<Option<Transaction>> {
         let db = self.begin_as(login).await?;
         let is_accepted = match factor {
-            SecondFactor::Totp { key, step } => db.run(USE_STEP, &[&login.person, &key.0, step]).await?,
+            SecondFactor::Totp { key, step } => {
+                let stored: Option<StoredKey> = db.first(KEY, &[&login.person]).await?;
+                match stored.filter(|stored| stored.decrypt(&self.cipher).as_ref() == Some(key)) {
+                    Some(stored) => db.run(USE_STEP, &[&login.person, &stored.key, step]).await?,
+                    None => false,
+                }
+            }
             SecondFactor::Recovery(code) => db.run(USE_RECOVERY_CODE, &[&login.person, &Hash::of(&code.0).0]).await?,
         };
         Ok(is_accepted.then_some(db))
@@ -174,9 +222,9 @@ impl Transaction {
         self.run(KEY, &[&person]).await
     }
 
-    async fn pending_totp_key(&self, session: &Hash) -> Outcome<Secret> {
-        let found: Option<Key> = self.first(PENDING_KEY, &[&session.0]).await?;
-        found.map(|found| found.key).ok_or_else(no_setup)
+    async fn pending_totp_key(&self, session: &Hash, cipher: &Cipher) -> Outcome<Secret> {
+        let found: Option<StoredKey> = self.first(PENDING_KEY, &[&session.0]).await?;
+        found.and_then(|found| found.decrypt(cipher)).ok_or_else(no_setup)
     }
 
     async fn replace_recovery_codes(&self, person: &str) -> Outcome<RecoveryCodes> {

@@ -82,7 +82,7 @@ async fn a_store_names_an_interrupted_migration_and_a_later_version(_: Arc<Clust
 }
 
 async fn a_store_tells_of_an_outage_and_outlasts_it(_: Arc<Cluster>) -> Result<()> {
-    tells(Store::new(None).workspace().await, "is not configured")?;
+    tells(Store::new(None, b"key")?.workspace().await, "is not configured")?;
     let (database, store) = Database::migrated("store_outage").await?;
     let lock = database.hold("LOCK TABLE workspace").await?;
     tells(store.workspace().await, "has not answered within")?;

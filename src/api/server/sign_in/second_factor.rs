@@ -4,7 +4,7 @@ use axum::response::{IntoResponse as _, Response};
 use bko_api::{Outcome, Problem, Reason};
 use bko_api_core::two_factor::Code;
 use bko_api_core::valid::Secret;
-use bko_api_store::{Login, SecondFactor, Session};
+use bko_api_store::{Login, SecondFactor, Session, TotpKey};
 use minijinja::context;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,12 @@ pub(super) struct Guess {
 
 impl Guess {
     /// Counts the guess before it looks at the code, so that concurrent guesses gain nothing.
-    pub(super) async fn count(console: &Console, login: &Login, key: Secret, code: Code) -> Result<Self, Refusal> {
+    pub(super) async fn count(console: &Console, login: &Login, key: TotpKey, code: Code) -> Result<Self, Refusal> {
+        let key = match (key, &code) {
+            (TotpKey::Usable(key), _) => key,
+            (TotpKey::Undecryptable, Code::Totp(_)) => return Err(undecryptable().into()),
+            (TotpKey::Undecryptable, Code::Recovery(_)) => Secret::default(),
+        };
         // Only somebody who knows the password can guess. A new password or key therefore starts a new count, which
         // frees an account that a thief of the old password has locked.
         let account = format!("{} {} {}", login.person, login.hash, key.0);
@@ -73,6 +78,13 @@ impl Guess {
 fn wrong_code(reason: Reason) -> Problem {
     Problem::new(reason, "the code is incorrect or has already been used")
         .hint("wait for the next code in your authenticator app, or use a recovery code")
+}
+
+fn undecryptable() -> Problem {
+    Problem::new(Reason::Refused, "your authenticator app was set up when the console had another key").hint(
+        "use a recovery code and set the app up again, or ask an administrator to bring back the earlier Secret \
+         bko-console-key or to reset your two-factor authentication",
+    )
 }
 
 fn explain_lock(refusal: Refusal) -> Refusal {
@@ -121,7 +133,7 @@ pub(super) async fn sign_in(visit: Visit) -> Outcome<Response> {
     }
 }
 
-async fn start(console: &Console, login: &Login, key: Secret, code: Code) -> Result<Session, Refusal> {
+async fn start(console: &Console, login: &Login, key: TotpKey, code: Code) -> Result<Session, Refusal> {
     let guess = Guess::count(console, login, key, code).await?;
     let started = console.store.start_two_factor_session(login, guess.factor(Reason::Unauthenticated)?).await?;
     Ok(guess.settle(console, started, Reason::Unauthenticated).await?)

@@ -100,8 +100,9 @@ fn replaced(loaded: Result<Loaded, Problem>) -> Result<Summary, Failure> {
         Loaded::Replaced { summary, foreign } => {
             warn_of(&foreign);
             report::complain(&format!(
-                "warning: every revocation since {:.0} is undone; repeat each later `bko-install tokens revoke`, \
-                 `people disable`, `people remove`, `people password`, `people reset-two-factor`, `members remove` and `teams remove`",
+                "warning: everybody is signed out, and people and roles are back in their state of {:.0}; repeat each \
+                 later `bko-install people remove`, `people password`, `people reset-two-factor`, `members remove` and \
+                 `teams remove`, and if this is another database than the dumped one, `tokens revoke` and `people disable`",
                 summary.taken_at
             ));
             Ok(summary)

@@ -27,7 +27,7 @@ async fn the_database_of_a_release_opens_whole(cluster: Arc<Cluster>) -> Result<
         // The server's user may not be able to read the checkout.
         let file = setup.write("sql", &recorded(release, "console.sql")?)?;
         setup.installation.postgres.sql_at(url, &format!("\\i {file}")).await?;
-        opens_whole(&setup, release).await.context(release)?;
+        opens_whole(&setup, release, 200).await.context(release)?;
     }
     Ok(())
 }
@@ -39,21 +39,22 @@ async fn the_dump_of_a_release_is_loaded_whole(cluster: Arc<Cluster>) -> Result<
         database.load(recorded(release, "console.dump")?.as_bytes(), false).await?;
         // A backup may look at the database before a console has migrated it.
         database.access_hash().await?;
-        opens_whole(&setup, release).await.context(release)?;
+        opens_whole(&setup, release, 401).await.context(release)?;
     }
     Ok(())
 }
 
-async fn opens_whole(setup: &Setup, release: &str) -> Result<()> {
+/// `of_session` is the status that the recorded session must get. A load closes it.
+async fn opens_whole(setup: &Setup, release: &str, of_session: u16) -> Result<()> {
     // The recorded credentials would otherwise expire, and this test with them.
     let renew = "UPDATE bko_console.tokens SET expires_at = now() + '1 day'; \
                  UPDATE bko_console.sessions SET expires_at = now() + '1 day'";
     setup.installation.postgres.sql_at(setup.database.as_deref().context("no database")?, renew).await?;
     let console = setup.start().await?;
-    console.explained(has_its_people(&console, release).await)
+    console.explained(has_its_people(&console, release, of_session).await)
 }
 
-async fn has_its_people(console: &Console, release: &str) -> Result<()> {
+async fn has_its_people(console: &Console, release: &str, of_session: u16) -> Result<()> {
     let people = console.admin.get("/api/workspace/people").await?;
     ensure!(column(&people, "email") == [OWNER.0, "grace@example.org"], "{people}");
     let teams = console.admin.get("/api/teams").await?;
@@ -67,9 +68,10 @@ async fn has_its_people(console: &Console, release: &str) -> Result<()> {
 
     sign_in::by_password(&browser()?, &format!("{}/auth/signin", console.url), OWNER.0, OWNER.1).await?.is(200)?;
     let saved: Value = serde_json::from_str(&recorded(release, "sign-in.json")?)?;
-    for credential in [recorded(release, "ci-token")?.trim(), saved["token"].as_str().context("no session")?] {
-        let me = console.nobody.bearer(credential).get("/api/me").await?;
-        ensure!(me["email"] == OWNER.0, "{me}");
-    }
+    let me = console.nobody.bearer(recorded(release, "ci-token")?.trim()).get("/api/me").await?;
+    ensure!(me["email"] == OWNER.0, "{me}");
+    let session = console.nobody.bearer(saved["token"].as_str().context("no session")?);
+    let answer = session.call("GET /api/me", Value::Null).await?;
+    ensure!(answer.status == of_session, "{answer}");
     Ok(())
 }

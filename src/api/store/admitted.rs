@@ -1,4 +1,4 @@
-//! Whom a dump lets in. A load undoes every revocation since the dump was taken, so its operator is shown this.
+//! Whom a dump lets in. Revocations since then may be lost with the database, so the operator of a load is shown this.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,6 @@ pub struct Admitted {
     /// The command that revokes each of the first tokens.
     revocations: Vec<String>,
     tokens: usize,
-    sessions: usize,
 }
 
 impl Admitted {
@@ -32,7 +31,7 @@ impl Admitted {
         let mut lines = Lines::new(dump);
         let header = load::header(&lines.next().await?, schema::FILES.len())?;
         let mut admitted = Self { taken_at: header.summary.taken_at, ..Self::default() };
-        // The tables come by name, so people come before their sessions and tokens.
+        // The tables come by name, so people come before their tokens.
         for (table, columns) in &header.tables {
             while let Some(row) = lines.row().await? {
                 let row = String::from_utf8_lossy(&row);
@@ -56,14 +55,13 @@ impl Admitted {
             "people" if field("disabled") != "t" && self.people.len() < MOST_PEOPLE => {
                 self.people.insert(field("id"), field("email"));
             }
-            "sessions" if holder().is_some() => self.sessions += 1,
             "tokens" => {
                 let Some(email) = holder() else { return };
                 self.tokens += 1;
                 if self.tokens <= SHOWN {
                     let (name, id) = (field("name"), field("id"));
                     self.revocations.push(format!(
-                        "the token \"{name}\" of {email} is valid; if it was revoked, run `bko-install tokens revoke {id}`"
+                        "the token \"{name}\" of {email} is in the dump; if it was revoked in a database that is lost, run `bko-install tokens revoke {id}`"
                     ));
                 }
             }
@@ -74,8 +72,8 @@ impl Admitted {
     /// What to repeat after the load, a line for each thing.
     pub fn warnings(&self) -> Vec<String> {
         let mut lines = vec![format!(
-            "people, passwords, second factors, roles, teams, tokens and sessions return to their state of {:.0}, so every revocation \
-             since then is undone and must be repeated",
+            "everybody is signed out, and people, passwords, second factors, roles and teams return to their state of \
+             {:.0}; tokens stay revoked and people stay disabled only if the console's database still exists",
             self.taken_at
         )];
         let mut emails = Vec::from_iter(self.people.values().map(String::as_str));
@@ -85,21 +83,14 @@ impl Admitted {
             let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
             emails.truncate(SHOWN);
             lines.push(format!(
-                "these people can sign in: {}{more}; repeat each later `bko-install people disable EMAIL`, `people remove`, \
+                "these people are in the dump: {}{more}; repeat each later `bko-install people disable EMAIL`, `people remove`, \
                  `people password`, `people reset-two-factor`, `people unlink`, `members remove`, `teams remove` and `teams delete`",
                 emails.join(", ")
             ));
         }
         lines.extend(self.revocations.iter().cloned());
         if self.tokens > SHOWN {
-            lines.push(format!("{} more tokens are valid; see `bko-install tokens list`", self.tokens - SHOWN));
-        }
-        if self.sessions > 0 {
-            lines.push(format!(
-                "sessions that were signed out since then are valid again ({} in total); `bko-install people \
-                     disable EMAIL` signs a person out",
-                self.sessions
-            ));
+            lines.push(format!("{} more tokens are in the dump; see `bko-install tokens list`", self.tokens - SHOWN));
         }
         lines
     }
@@ -126,10 +117,10 @@ mod tests {
         let now = "2026-02-01T00:00:00Z".parse().unwrap();
         let warnings = Admitted::read(dump.as_bytes(), now).await.unwrap().warnings();
         let [time, people, token] = &warnings[..] else { panic!("{warnings:?}") };
-        assert!(time.contains("2026-01-01T00:00:00Z") && people.contains("sign in: dana@example.org;"));
+        assert!(time.contains("2026-01-01T00:00:00Z") && people.contains("in the dump: dana@example.org;"));
         assert_eq!(
             token,
-            "the token \"ci\" of dana@example.org is valid; if it was revoked, run `bko-install tokens revoke t1`"
+            "the token \"ci\" of dana@example.org is in the dump; if it was revoked in a database that is lost, run `bko-install tokens revoke t1`"
         );
     }
 }

@@ -36,10 +36,18 @@ const FOREIGN_KEYS: &str = "
 
 const PRESENT: &str = "SELECT json_build_array((SELECT count(*) FROM people), (SELECT id FROM workspace))";
 
+/// A dump cannot tell which sessions have been closed since. Codes would become sessions.
+const SIGN_OUT: &str = "DELETE FROM sessions; DELETE FROM device_codes; DELETE FROM edge_codes";
+
+/// For a dump of the database that it replaces. A revocation deletes its token, so one that is gone was revoked.
+const KEEP_REVOCATIONS: &str = "
+  DELETE FROM tokens WHERE hash NOT IN (SELECT hash FROM bko_console_replaced.tokens);
+  UPDATE people SET disabled = true WHERE id IN (SELECT id FROM bko_console_replaced.people WHERE disabled)";
+
 /// What came of a load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Loaded {
-    /// The database holds the dump.
+    /// The database holds the dump, without its sessions and without the tokens that are known to be revoked.
     Replaced {
         /// What that is.
         summary: Summary,
@@ -129,12 +137,17 @@ pub(crate) async fn read(
     let tables = dump::names(&dump::tables(&client).await?);
     run(&client, &format!("BEGIN; {SETTINGS}; LOCK TABLE _bko_lock, {tables}")).await?;
     let (people, workspace): (u64, Option<String>) = ask(&client, PRESENT).await?;
+    let is_same = workspace.as_ref() == Some(&header.summary.workspace);
     if people > 0 && !replace {
-        return Ok(Loaded::Kept { people, is_same: workspace == Some(header.summary.workspace) });
+        return Ok(Loaded::Kept { people, is_same });
     }
     make_tables(&client, files).await?;
     let foreign = fill(&client, &header, &mut lines).await?;
     lines.finish().await?;
+    run(&client, SIGN_OUT).await?;
+    if is_same {
+        run(&client, KEEP_REVOCATIONS).await?;
+    }
     run(&client, "DROP SCHEMA bko_console_replaced CASCADE; COMMIT").await?;
     Ok(Loaded::Replaced { summary: header.summary, foreign })
 }

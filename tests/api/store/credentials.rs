@@ -20,6 +20,7 @@ const ADA: &str = "ada@x.org";
 pub(super) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_stored_session_is_taken_in_one_way_and_ends_with_its_cause),
+        test!(a_load_revives_no_session_and_no_revoked_token).guard(),
         test!(a_stored_token_follows_its_owner_and_expires),
         test!(a_stored_password_that_a_lesser_role_has_set_makes_no_owner),
         test!(a_stored_person_follows_the_account_and_groups_of_the_provider),
@@ -68,6 +69,39 @@ async fn a_stored_session_is_taken_in_one_way_and_ends_with_its_cause(_: Arc<Clu
     assert!(store.password_of(ADA).await?.is_none());
     disable(&store, false).await?;
     assert_eq!(caller(&store, &session, Via::Cookie).await?, None);
+    Ok(())
+}
+
+async fn a_load_revives_no_session_and_no_revoked_token(_: Arc<Cluster>) -> Result<()> {
+    let (database, store) = Database::migrated("store_revived").await?;
+    add(&store, ADA, None).await?;
+    let session = sign_in(&store).await?;
+    let ada = caller(&store, &session, Via::Cookie).await?.unwrap();
+    let new = NewToken { name: "ci".into(), days: None, ceiling: None };
+    let (kept, revoked) = (store.add_token(&ada, &new).await?, store.add_token(&ada, &new).await?);
+    let whole = |of: &Database| bko_api_store::Database::of(|key| (key == "url").then(|| of.url()));
+    let mut dump = Vec::new();
+    whole(&database)?.dump(&mut dump).await?;
+    let admitted = async |store: &Store| {
+        let mut found = Vec::new();
+        for (secret, via) in [(&session, Via::Cookie), (&kept.token, Via::Bearer), (&revoked.token, Via::Bearer)] {
+            found.push(caller(store, secret, via).await?.is_some());
+        }
+        anyhow::Ok(found)
+    };
+
+    store.revoke_token(None, &revoked.about.id).await?;
+    store.end_session(&Hash::of(&session.0)).await?;
+    whole(&database)?.load(&dump[..], true).await?;
+    assert_eq!(admitted(&store).await?, [false, true, false]);
+    disable(&store, true).await?;
+    whole(&database)?.load(&dump[..], true).await?;
+    assert_eq!(admitted(&store).await?, [false; 3]);
+
+    // A new database knows of no revocation, and must not take every token for revoked.
+    let (new_database, store) = Database::migrated("store_revived_anew").await?;
+    whole(&new_database)?.load(&dump[..], false).await?;
+    assert_eq!(admitted(&store).await?[..2], [false, true]);
     Ok(())
 }
 

@@ -154,7 +154,7 @@ async fn a_restore_warns_and_keeps_hosts(world: &World, token: Result<String>) -
     let printed = sh(world, "bko-install cluster restore --identity key.txt --overwrite --yes").await?;
     let warned = token.and_then(|id| {
         let (plan, end) = printed.split_once("\n[1/").context("no step has run")?;
-        let parts = ["every revocation since then is undone", EMAIL, &format!("`bko-install tokens revoke {id}`")];
+        let parts = ["everybody is signed out", EMAIL, &format!("`bko-install tokens revoke {id}`")];
         mentions(plan, &parts).and(mentions(end, &parts))
     });
     let listed = async {

@@ -178,7 +178,7 @@ async fn lose(world: &World, s3: &S3) -> Result<()> {
 async fn restore(world: &World, s3: &S3) -> Result<()> {
     let printed = location::restore_ends(4, world, s3, "--map-storage-class local=local-2").await?;
     mentions(&printed, &[&format!("app {APP} is not restored"), "accept-empty"])?;
-    mentions(&printed, &["every revocation since then is undone", EMAIL, "`bko-install token rotate`"])?;
+    mentions(&printed, &["everybody is signed out", EMAIL, "`bko-install token rotate`"])?;
     mentions(&world.sh(APP, "bko-install app pg backups db").await?, &["Proved"])?;
     let claim = world.get("/api/v1/namespaces/app-guestbook/persistentvolumeclaims/postgres-db").await?;
     ensure!(claim["spec"]["storageClassName"] == "local-2", "{claim}");

@@ -40,6 +40,7 @@ pub const BACKUP: Contributor = Contributor {
     observe: |installation| Box::pin(save::observe(installation)),
     project_path: |name| Some(format!("/apis/{API_VERSION}/namespaces/{}/apps/{name}", project::namespace(name))),
     leases: |_| vec![ObjectId::new("coordination.k8s.io", "v1", "Lease", Some(NAMESPACE), MANAGER)],
+    held_path: objects::held_path,
     stores: &["apps-registry"],
     adapt: adapt::adapt,
     restore: |restore| Box::pin(restore::steps(restore)),

@@ -29,6 +29,9 @@ pub const INSTALLER_MANAGER: &str = "bko-install";
 /// Field manager of what backups and restores write.
 pub const BACKUP_MANAGER: &str = "bko-backup";
 
+/// The annotation with which a restore of single projects keeps their controllers away from an object.
+pub const RESTORING: &str = "bko-install/restoring";
+
 /// The pod that tries whether a node can pull our image, and its pull Secret.
 pub const IMAGE_TRIAL: &str = "bko-install-image-trial";
 

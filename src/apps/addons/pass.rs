@@ -10,8 +10,9 @@ use bko_apps_core::api::AddonStatus;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::fit::Replaced;
 use bko_base::json;
+use bko_base::names::RESTORING;
 use bko_runtime::queue::{Key, Next, Queue};
-use kube::Resource;
+use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -52,6 +53,10 @@ pub(crate) async fn run<K: Addon>(context: Arc<Context>, queue: Queue, key: Key)
 async fn reconcile<K: Addon>(context: &Context, queue: &Queue, key: &Key) -> Result<Next, Stop> {
     let addons = context.requests.of::<K>(Some(&key.namespace));
     let Some(addon) = addons.get::<K>(&key.name).await? else { return Ok(Next::Done) };
+    // The annotation's removal comes through the watch.
+    if addon.annotations().contains_key(RESTORING) {
+        return Ok(Next::Done);
+    }
     let mut project = observe(context, K::KIND, addon.meta()).await?;
     // The deletion of its namespace will reach it.
     if project.is_leaving && addon.meta().deletion_timestamp.is_none() {

@@ -15,13 +15,14 @@ use bko_apps_addons_core::pass::{Plan, State, Write};
 use bko_apps_addons_core::restic::Kind;
 use bko_apps_addons_core::volume_backups::{self, BackupSource, Observed, kind_name};
 use bko_apps_core::api::{ObjectBucket, Redis, Volume};
+use bko_base::names::RESTORING;
 use bko_base::object::Live;
 use bko_base::write::Write as Request;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::watches::{Cache, Metadata, Source};
 use futures::{FutureExt as _, StreamExt as _};
-use kube::Resource;
+use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -125,6 +126,10 @@ async fn reconcile<K: SourceObject>(context: &Context, queue: &Queue, key: &Key)
     let (Some(object), Some(is_preview)) = (object, reader.is_preview().await?) else {
         return abandon(context, &reader).await;
     };
+    // The annotation's removal comes through the watch.
+    if object.annotations().contains_key(RESTORING) {
+        return Ok(Next::Done);
+    }
     let source = object.source();
     if volume_backups::is_idle(&source, &context.settings.config) {
         return Ok(Next::Done);

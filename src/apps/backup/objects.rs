@@ -4,6 +4,8 @@
 
 use anyhow::{Context as _, Result};
 use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
+use bko_apps_core::api::{API_VERSION, App};
+use bko_apps_core::data_kind::DataKind;
 use bko_backup_cluster::Saved;
 use bko_base::json;
 use bko_base::object::Live;
@@ -15,6 +17,14 @@ use serde_json::Value;
 /// Whether an object is of the kind `K`.
 pub(super) fn is<K: Resource<DynamicType = ()>>(object: &Value) -> bool {
     Live(object).kind() == Some(&*K::kind(&()))
+}
+
+/// The API path of an App or of an object with data. A pass over one of these acts on all else of a project.
+pub(super) fn held_path(object: &Value) -> Option<String> {
+    let live = Live(object);
+    let data = DataKind::ALL.into_iter().find(|kind| live.kind() == Some(kind.name()));
+    let plural = if is::<App>(object) { "apps" } else { data?.row().plural };
+    Some(format!("/apis/{API_VERSION}/namespaces/{}/{plural}/{}", live.namespace()?, live.name()?))
 }
 
 /// Decodes a whole object.

@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use bko_apps_core::api::App;
 use bko_apps_core::reconcile::{self, Observed, Plan, Question, Settings};
+use bko_base::names::RESTORING;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next};
 use bko_runtime::requests::Error;
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 
 use crate::caches::is_project;
 use crate::context::Context;
@@ -66,6 +68,8 @@ pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
         None => context.requests.of::<App>(Some(&key.namespace)).get::<App>(&key.name).await,
     };
     let next = match app {
+        // The annotation's removal comes through the watch.
+        Ok(Some(app)) if app.annotations().contains_key(RESTORING) => Next::Done,
         Ok(Some(app)) if app.metadata.deletion_timestamp.is_none() => {
             Pass { context: &context, key: &key, settings: context.environment.settings(), app, reading }.run().await
         }

@@ -102,7 +102,7 @@ pub(crate) fn is_forbidden(error: &anyhow::Error) -> bool {
 }
 
 /// Turns "not found" into `None`.
-fn absent(answer: kube::Result<Answer>) -> kube::Result<Option<Answer>> {
+pub(crate) fn absent(answer: kube::Result<Answer>) -> kube::Result<Option<Answer>> {
     match answer {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         answer => answer.map(Some),

@@ -43,6 +43,10 @@ pub struct Contributor {
     pub project_path: fn(&str) -> Option<String>,
     /// The Leases of its controllers, which a restore holds until the steps of [`Stage::Stored`] are done.
     pub leases: fn(&Installation) -> Vec<ObjectId>,
+    /// The API path of a saved object that a controller acts on. A restore of single projects into a running
+    /// installation holds no Lease. It annotates these objects with [`bko_base::names::RESTORING`] instead, and the
+    /// controllers must skip them meanwhile.
+    pub held_path: fn(&Value) -> Option<String>,
     /// Components above `rc1` that its steps of [`Stage::Stored`] need, such as a database. Those that are off are
     /// left out.
     pub stores: &'static [&'static str],
@@ -68,6 +72,7 @@ impl Contributor {
             observe: |_| Box::pin(async { Ok(Vec::new()) }),
             project_path: |_| None,
             leases: |_| Vec::new(),
+            held_path: |_| None,
             stores: &[],
             adapt: |_| {},
             restore: |_| Box::pin(async { Ok(Vec::new()) }),
@@ -254,8 +259,8 @@ pub struct Restore<'a> {
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// The objects are back, with owners and status, and no controller acts. In a fresh restore only the levels `rc0`
-    /// and `rc1` are installed, and [`Contributor::stores`].
+    /// The objects are back, with owners and status, and no controller acts on them. In a fresh restore only the
+    /// levels `rc0` and `rc1` are installed, and [`Contributor::stores`].
     Stored,
     /// All is installed, and the controllers act.
     Running,

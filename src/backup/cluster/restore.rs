@@ -2,13 +2,13 @@
 //!
 //! On an empty cluster: keys and record → the installer's first levels and the stores → objects → the families'
 //! data → the rest of the installation → the families' last steps → their verdicts. A running installation keeps its
-//! keys and values, and gets objects and data only. The controllers' Leases are held while those come back.
+//! keys and values, and gets objects and data only. The controllers are kept away while those come back.
 
 mod args;
 mod cluster;
+mod hold;
 mod installer;
 mod journal;
-mod leases;
 mod location;
 mod objects;
 mod originals;
@@ -115,7 +115,7 @@ async fn abandon(client: &Client, namespace: &str, begun: Option<Journal>, globa
         report::message(global, "no restore is in progress");
         return Ok(());
     };
-    leases::release(client, &begun.leases).await?;
+    hold::release(client, &begun).await?;
     api::delete(client, &JOURNAL.path(namespace)).await?;
     report::message(global, "abandoned the restore; what it has already written is kept, and the controllers resume");
     if begun.is_fresh {

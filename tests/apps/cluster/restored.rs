@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use bko_apps_core::project::{self as names, ROLE};
+use bko_base::names::RESTORING;
 use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
@@ -13,7 +14,10 @@ use crate::fixture::path;
 use crate::project::{Project, text};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(a_restored_app_waits_for_its_database_and_builds_what_was_live).guard()]
+    vec![
+        test!(a_restored_app_waits_for_its_database_and_builds_what_was_live).guard(),
+        test!(a_restore_holds_its_own_project_and_no_other),
+    ]
 }
 
 /// Saves the App with all that it owns, and deletes it. No saved image is in the registry.
@@ -118,4 +122,39 @@ async fn a_restored_app_waits_for_its_database_and_builds_what_was_live(cluster:
     let refusal = project.reaches("Running").await?["rollback"]["refusal"].take();
     ensure!(text(&refusal).contains("the image of v2") && text(&refusal).contains("no longer exists"), "{refusal}");
     Ok(())
+}
+
+async fn a_restore_holds_its_own_project_and_no_other(cluster: Arc<Cluster>) -> Result<()> {
+    let (held, other) = tokio::try_join!(
+        Project::running(&cluster, "held", json!({})),
+        Project::running(&cluster, "unheld", json!({}))
+    )?;
+    let annotation = |value: Value| json!({"metadata": {"annotations": {RESTORING: value}}});
+    let app = held.patch("App", "held", annotation(json!("now"))).await?;
+    let database = json!({
+        "apiVersion": app["apiVersion"], "kind": "Postgres",
+        "metadata": {"name": "db", "namespace": held.namespace, "annotations": {RESTORING: "now"}},
+        "spec": {"provider": "external", "urlFrom": {"name": "missing"}},
+    });
+    let database = held.platform.put(&database).await?;
+    let paths = [&app, &database].map(|object| (bko_apps::BACKUP.held_path)(object).unwrap_or_default());
+    ensure!(paths[0].ends_with("/app-held/apps/held") && paths[1].ends_with("/db"), "{paths:?}");
+    held.configure("THEME", "dark").await?;
+
+    // The other project's changes come later, so the controller has seen those above when it has made these.
+    other.configure("THEME", "dark").await?;
+    other.live(2).await?;
+    database_is_at(&other, "missing").await?;
+    ensure!(held.list("Release", "").await?.len() == 1, "a held app has got a release");
+    ensure!(held.get("Postgres", "db").await?["status"].is_null(), "a held database has got a status");
+
+    for path in paths {
+        held.platform.send("PATCH", &path, &annotation(Value::Null)).await?;
+    }
+    held.live(2).await?;
+    let has_status = async || {
+        ensure!(held.get("Postgres", "db").await?["status"]["phase"].is_string(), "it has no phase");
+        Ok(())
+    };
+    eventually("the database gets its pass", has_status).await
 }

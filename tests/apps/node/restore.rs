@@ -65,7 +65,8 @@ pub(crate) async fn an_archive_holds_the_projects(world: &World) -> Result<()> {
         --conflict skip --dry-run";
     let plan = world.sh("", plan).await?;
     ensure!(!plan.contains("the project other") && !plan.contains("console's database"), "{plan}");
-    mentions(&plan, &["upload a source of the project hello"])?;
+    ensure!(!plan.contains("pause the controllers"), "{plan}");
+    mentions(&plan, &["upload a source of the project hello", "pause deploys and backups of hello"])?;
     let script =
         "bko-install cluster database dump console.dump --json; ! bko-install cluster database load console.dump";
     mentions(&world.sh("", script).await?, &["auditHash", "has people", "--replace"])

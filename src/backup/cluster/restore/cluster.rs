@@ -16,7 +16,7 @@ use super::originals::Originals;
 use super::plan::Plan;
 use super::survey::{self, Goal, Sorted, names};
 use super::takeover::Takeover;
-use super::{installer, leases};
+use super::{hold, installer};
 use crate::contract::{Closing, Conflict, Contributor, Restore, Stage, Step};
 use crate::failpoint::Countdown;
 use crate::latest::left_out_projects;
@@ -52,7 +52,7 @@ pub(super) async fn restore(
     for (_, part) in &mut parts {
         part.location = location.readable().map(|access| access.root.clone());
     }
-    goal.journal.leases = parts.iter().flat_map(|(it, _)| (it.leases)(&goal.installation)).collect();
+    choose_hold(&mut goal, &parts);
     let (installation, journal, conflict) = (&goal.installation, &goal.journal, args.conflict());
     let (is_fresh, waits, accepts_empty) = (journal.is_fresh, !args.no_wait, args.accept_empty);
     let views: Vec<_> = parts
@@ -69,8 +69,8 @@ pub(super) async fn restore(
     let (stored, running) = steps.into_iter().partition(|step| step.stage == Stage::Stored);
     let saved: Vec<&Value> = parts.iter().flat_map(|(_, part)| &part.objects).map(|saved| &saved.object).collect();
     let stores: Vec<&str> = parts.iter().flat_map(|(contributor, _)| contributor.stores).copied().collect();
-    let (classes, mark) = (&journal.asked.classes, &journal.mark);
-    let objects = Objects { client, classes, originals: &originals, mark, served: RefCell::default() };
+    let (classes, mark, held) = (&journal.asked.classes, &journal.mark, &journal.held);
+    let objects = Objects { client, classes, originals: &originals, mark, held, served: RefCell::default() };
     let countdown = Countdown::new(args.stop_at);
     let takeover = Takeover { goal: &goal, location: &location, old: &opened.installation, args, global };
     let run = Run { goal: &goal, objects: &objects, takeover: &takeover, args, global, countdown: &countdown };
@@ -123,6 +123,29 @@ fn parts<'a>(
     let left = opened.manifest.families.keys().filter(|family| parts.iter().all(|(it, _)| it.family != *family));
     let notes = left.map(|family| format!("the family {family} is not installed, so none of it is restored")).collect();
     Ok((parts, notes))
+}
+
+/// Holds only the restored projects if that is enough, and otherwise all controllers.
+fn choose_hold(goal: &mut Goal, parts: &Parts<'_>) {
+    // A run that resumes must release what the first has held.
+    if !goal.journal.leases.is_empty() || !goal.journal.held.is_empty() {
+        return;
+    }
+    for (contributor, part) in parts {
+        if is_whole(&goal.journal) || !goal.has_own_version {
+            goal.journal.leases.extend((contributor.leases)(&goal.installation));
+        } else {
+            goal.journal.held.extend(part.objects.iter().filter_map(|saved| (contributor.held_path)(&saved.object)));
+        }
+    }
+}
+
+/// What the plan says is paused and resumed.
+fn paused(journal: &Journal) -> String {
+    if is_whole(journal) || !journal.leases.is_empty() {
+        return "the controllers".to_owned();
+    }
+    format!("deploys and backups of {}", journal.asked.projects.join(", "))
 }
 
 /// Whether what belongs to no project comes back too.
@@ -209,11 +232,11 @@ impl<'a> Run<'a> {
                 plan.notes.push(format!("these objects in the cluster are left unchanged: {}", names(&differing)))
             }
         }
-        plan.add("pause the controllers", async move {
+        plan.add(format!("pause {}", paused(journal)), async move {
             for namespace in journal.leases.iter().filter_map(|lease| lease.namespace.as_deref()) {
                 installer::make_namespace(installation, namespace).await?;
             }
-            Ok(leases::hold(&installation.client, &journal.leases).await?)
+            Ok(hold::begin(&installation.client, journal).await?)
         });
         if journal.is_fresh {
             let skip = installer::later(&installation.rendered, stores);
@@ -227,10 +250,10 @@ impl<'a> Run<'a> {
 
     fn plan_end(&'a self, plan: &mut Plan<'a>, steps: Vec<Step<'a>>, closings: Vec<Closing<'a>>) {
         let Goal { installation, journal, .. } = self.goal;
-        plan.add("resume the controllers", async move {
+        plan.add(format!("resume {}", paused(journal)), async move {
             self.note(Reached::Data).await?;
             self.countdown.tick();
-            Ok(leases::release(&installation.client, &journal.leases).await?)
+            Ok(hold::release(&installation.client, journal).await?)
         });
         if journal.is_fresh {
             plan.add("install all other components", async move { self.install(Vec::new()) });

@@ -18,6 +18,9 @@ pub(super) struct Journal {
     pub(super) is_fresh: bool,
     /// Those that it holds, or will.
     pub(super) leases: Vec<ObjectId>,
+    /// The API paths of the objects that it annotates instead, when it restores single projects.
+    #[serde(default)]
+    pub(super) held: Vec<String>,
     pub(super) reached: Reached,
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
 use bko_base::json;
+use bko_base::names::RESTORING;
 use bko_base::object::{Live, ObjectId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::Method;
@@ -59,6 +60,8 @@ pub(super) struct Objects<'a> {
     pub(super) originals: &'a Originals,
     /// The value of [`MARK`].
     pub(super) mark: &'a str,
+    /// The API paths of the objects that are written with [`RESTORING`].
+    pub(super) held: &'a [String],
     /// The resources of each API version that was found served.
     pub(super) served: RefCell<BTreeMap<String, APIResourceList>>,
 }
@@ -170,6 +173,9 @@ impl Objects<'_> {
     async fn make(&self, saved: &Value, id: &ObjectId, collection: &str, conflict: Conflict) -> Result<(bool, Value)> {
         let mut object = shape::anew(saved, self.classes);
         object["metadata"]["annotations"][MARK] = self.mark.into();
+        if self.held.contains(&format!("{collection}/{}", id.name)) {
+            object["metadata"]["annotations"][RESTORING] = self.mark.into();
+        }
         let (method, path) = match (self.look(saved).await?, conflict) {
             ((Standing::Missing, _), _) => (Method::POST, collection.to_owned()),
             ((Standing::Differs, live), Conflict::Replace) => {

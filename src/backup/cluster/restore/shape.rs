@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::names::RESTORING;
 use bko_base::object::Live;
 use serde_json::{Map, Value, json};
 
@@ -12,13 +13,14 @@ pub(super) const MARK: &str = "bko-install/restored";
 pub(super) type Classes = BTreeMap<String, String>;
 
 /// Annotations that speak of the old cluster's volumes, of its GitOps tool, or of an earlier restore.
-const OF_ONE_CLUSTER: [&str; 6] = [
+const OF_ONE_CLUSTER: [&str; 7] = [
     "pv.kubernetes.io/",
     "volume.kubernetes.io/",
     "volume.beta.kubernetes.io/",
     "argocd.argoproj.io/tracking-id",
     "kubectl.kubernetes.io/last-applied-configuration",
     MARK,
+    RESTORING,
 ];
 
 /// The object as it is created: without owners, and without what one cluster gave it.

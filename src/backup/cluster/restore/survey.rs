@@ -33,6 +33,8 @@ pub(super) struct Goal {
     pub(super) settings: Settings,
     pub(super) journal: Journal,
     pub(super) is_resumed: bool,
+    /// Whether the cluster runs this executable's version. An earlier controller ignores the hold of one project.
+    pub(super) has_own_version: bool,
 }
 
 impl Goal {
@@ -60,8 +62,15 @@ impl Goal {
         }
         let is_resumed = begun.is_some();
         let (mark, is_fresh, name) = (Timestamp::now().to_string(), found.is_none(), name.to_owned());
-        let journal =
-            begun.unwrap_or(Journal { name, asked, mark, is_fresh, leases: Vec::new(), reached: Reached::Nothing });
+        let journal = begun.unwrap_or(Journal {
+            name,
+            asked,
+            mark,
+            is_fresh,
+            leases: Vec::new(),
+            held: Vec::new(),
+            reached: Reached::Nothing,
+        });
         if !journal.is_fresh && args.has_values() {
             return Err(usage(
                 "this cluster already has an installation, and a restore cannot change its values or image",
@@ -91,7 +100,8 @@ impl Goal {
         }
         same_namespaces(opened, &installation)?;
         check_drill(&installation, &journal)?;
-        Ok(Self { installation, settings, journal, is_resumed })
+        let has_own_version = found.is_some_and(|found| found.record.run.version == bko_base::VERSION);
+        Ok(Self { installation, settings, journal, is_resumed, has_own_version })
     }
 }
 

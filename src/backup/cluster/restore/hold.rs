@@ -1,14 +1,19 @@
-//! Pauses controllers by holding their Leases. The hold outlives a restore that was killed, which is its purpose.
+//! Keeps controllers away from what is half restored: from everything by holding their Leases, or from single projects
+//! by annotating their objects. The hold outlives a restore that was killed, which is its purpose.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use bko_base::json;
+use bko_base::names::RESTORING;
 use bko_base::object::ObjectId;
 use bko_workload::parts;
+use http::Method;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use kube::Client;
+use serde_json::json;
 
+use super::journal::Journal;
 use crate::api;
 
 const HOLDER: &str = "bko-install cluster restore";
@@ -27,8 +32,20 @@ async fn read(client: &Client, lease: &ObjectId) -> Result<LeaseSpec> {
     Ok(answer.decode::<Lease>()?.spec.unwrap_or_default())
 }
 
-/// Takes the Leases, and waits until their previous holders must have stepped down.
-pub(super) async fn hold(client: &Client, leases: &[ObjectId]) -> Result<()> {
+/// Sets or removes the annotation on those of the objects that exist. The others get it when they are created.
+async fn annotate(client: &Client, paths: &[String], mark: Option<&str>) -> Result<()> {
+    let patch = json!({"metadata": {"annotations": {RESTORING: mark}}});
+    for path in paths {
+        let asked = format!("{path}?fieldManager={}", api::MANAGER);
+        let answer = api::send(client, Method::PATCH, &asked, Some(("application/merge-patch+json", &patch))).await;
+        api::absent(answer).with_context(|| format!("cannot write {path}"))?;
+    }
+    Ok(())
+}
+
+/// Annotates the objects, takes the Leases, and waits until their previous holders must have stepped down.
+pub(super) async fn begin(client: &Client, Journal { leases, held, mark, .. }: &Journal) -> Result<()> {
+    annotate(client, held, Some(mark)).await?;
     let mut wait_seconds: i32 = 0;
     for lease in leases {
         let live = read(client, lease).await?;
@@ -47,8 +64,9 @@ pub(super) async fn hold(client: &Client, leases: &[ObjectId]) -> Result<()> {
     Ok(())
 }
 
-/// Deletes the Leases that a restore still holds, so that the controllers can take them.
-pub(super) async fn release(client: &Client, leases: &[ObjectId]) -> Result<()> {
+/// Removes the annotations, and deletes the Leases that a restore still holds, so that the controllers can take them.
+pub(super) async fn release(client: &Client, Journal { leases, held, .. }: &Journal) -> Result<()> {
+    annotate(client, held, None).await?;
     for lease in leases {
         if read(client, lease).await?.holder_identity.as_deref() == Some(HOLDER) {
             api::delete(client, &path(lease)).await?;

@@ -12,7 +12,12 @@ values:
   drill:
     type: bool
     default: false
-    description: Whether this is a restore drill, which makes no backups and starts no workers, schedules or notifications; `cluster restore --drill` sets it
+    description: Whether this is a restore drill, which makes no backups, starts no workers, schedules or notifications, and lets no app or build out of the cluster; `cluster restore --drill` sets it
+  drillComponents:
+    type: list
+    items: string
+    default: []
+    description: The only own components that a restore drill installs; `cluster restore --with-component` sets it
   farm.enabled:
     type: bool
     default: true

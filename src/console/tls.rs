@@ -12,7 +12,7 @@ const TLS: Check = Check::new(168, "database-tls");
 
 /// A failure, if the URL has no `sslmode` and a login with the default fails.
 pub(super) async fn check(cluster: &Cluster, rendered: &Rendered) -> Option<Finding> {
-    let secret = &rendered.expected.iter().find(|it| it.namespace == NAMESPACE && it.key == "url")?.secret;
+    let secret = &rendered.expected.iter().find(|it| it.namespace == NAMESPACE && it.key == "url")?.name;
     let client = cluster.client();
     tunnel::mounted(&client).await.ok()?;
     // The installer reports a missing Secret, and the console an invalid URL.

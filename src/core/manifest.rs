@@ -19,7 +19,7 @@ use crate::names::DECLARATIONS;
 use crate::object::{Object, Runlevel};
 pub use crate::profile::STORED_PROFILE;
 #[doc(hidden)]
-pub use own::{OWN_LABEL, is_own, is_own_secret, pod_images};
+pub use own::{OWN_LABEL, is_own, is_own_secret, own_components, pod_images};
 pub use render::{certificates, common_labels, render, render_with_copy};
 pub use template::{RenderError, Renderer};
 

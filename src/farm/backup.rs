@@ -28,6 +28,7 @@ pub const BACKUP: Contributor = Contributor {
         vec![ObjectId::new("coordination.k8s.io", "v1", "Lease", Some(namespace), LEASE)]
     },
     stores: &["insight"],
+    emptied_in_drill: &["s3.bucket"],
     restore: |restore| Box::pin(steps(restore)),
     #[cfg(target_os = "linux")]
     state_dir: Some(bko_farm_host::backup::STATE_DIR),

@@ -199,7 +199,8 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
 }
 
 /// Values that change no object, and why they are there all the same.
-const WITHOUT_OBJECTS: [(&str, &str); 3] = [
+const WITHOUT_OBJECTS: [(&str, &str); 4] = [
+    ("drillComponents", "it chooses among own components"),
     ("apps.builderRunImage", "`images list` prints it"),
     ("images.repository", "the command line names the image by it"),
     ("console.ownerLink", "it decides what `init` prints"),

@@ -114,7 +114,7 @@ fn gitops_generates_nothing() {
     let rendered = embedded("gitops", &["gateway.domains=builds.example.com"]).unwrap();
     assert!(rendered.declarations().is_empty() && rendered.certificates.is_empty());
     let expected: Vec<_> = rendered.expected.iter().map(|value| value.name.as_str()).collect();
-    assert_eq!(expected, ["buildkit-operator-token", "buildkit-operator-internal"]);
+    assert_eq!(expected, ["buildkit-operator-token", "buildkit-operator-internal", "buildkit-operator-seed"]);
     let ids: Vec<String> = rendered.objects.iter().map(|object| object.id.to_string()).collect();
     for id in [
         "ClusterIssuer buildkit-operator-selfsigned",
@@ -655,6 +655,8 @@ fn every_declared_value_is_used() {
     read.push_str("apps.builds.daemonRule apps.privateImages.detect console.ownerLink ");
     // These two matter only to the mirror and to the list of images.
     read.push_str("images.mirrorAddons apps.builderRunImage ");
+    // The renderer itself chooses own components by this one.
+    read.push_str("drillComponents ");
     read.extend(bundle.certificates.iter().map(|(_, text)| text.as_str()));
     for component in bundle.components.values() {
         read.extend(component.files.iter().map(|(_, text)| text.as_str()));

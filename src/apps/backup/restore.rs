@@ -3,9 +3,10 @@
 //!
 //! In: an opened archive and the installation. Out: steps, each with its line in the plan. IO: planning only reads.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use bko_apps_core::data_kind::BackupMethod;
 use bko_backup_cluster::{Installation, Restore, Stage, Step};
+use bko_base::error::hinted;
 use k8s_openapi::api::core::v1::Namespace;
 
 use super::data_object::DataObject;
@@ -21,6 +22,10 @@ use crate::ops::{Context, lifecycle};
 /// comes from an installation with another secret key.
 pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>> {
     sources::require_same_key(restore).await?;
+    if restore.installation.is_drill() && !settings::config(restore.installation)?.network_policy {
+        let why = "network policies are off in this installation, so the apps of a drill could reach production";
+        bail!(hinted(why, "add --set networkPolicy.enabled=true, on a cluster that enforces network policies"));
+    }
     restore.contents.objects().iter().try_for_each(|saved| adapt::check(&saved.object))?;
     let (installation, contents, mut steps) = (restore.installation, restore.contents, unknown::steps(restore).await?);
     let (client, stage) = (&installation.client, Stage::Stored);

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bko_base::error::{Problem, Reason};
+use bko_base::error::{Problem, Reason, failed};
 use bko_engine::cli::exit::finish;
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on, report};
@@ -28,13 +28,16 @@ pub struct AwaitArgs {
     /// Maximum time to wait for the network policies
     #[arg(long, value_name = "N", default_value_t = 30)]
     closed_seconds: u64,
+    /// Fail if that address stays open, as a restore drill must
+    #[arg(long, requires = "closed")]
+    require_closed: bool,
     /// Addresses to connect to; one without a port is skipped
     #[arg(value_name = "HOST:PORT")]
     addresses: Vec<String>,
 }
 
 /// It succeeds either way: the run may not need the add-on, and otherwise says itself what is wrong. And a cluster
-/// that enforces no policies must still run apps.
+/// that enforces no policies must still run apps. Only `--require-closed` lets it fail.
 impl Run for AwaitArgs {
     fn run(self, global: &Global) -> ExitCode {
         finish(block_on(async {
@@ -45,6 +48,10 @@ impl Run for AwaitArgs {
                     "{address} is still open or cannot be resolved after {} s, so the network policies may not apply",
                     self.closed_seconds
                 );
+                if self.require_closed {
+                    return Err(failed(format!("{text}; a restore drill starts no app that could reach production"))
+                        .hint("run the drill on a cluster that enforces network policies"));
+                }
                 let hint = "if the cluster does not enforce network policies, set apps.policyWaitSeconds=0";
                 report::message(global, &Problem::new(Reason::Unavailable, text).hint(hint).line());
             }

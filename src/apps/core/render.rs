@@ -20,7 +20,7 @@ mod volume_owner;
 mod volumes;
 
 pub use awaited::await_addons;
-pub(crate) use awaited::{WAIT_CONTAINER, await_policies};
+pub(crate) use awaited::{WAIT_CONTAINER, await_policies, awaits_policies};
 use bko_workload::parts::{selector, string_map as labels};
 pub(crate) use build::{build_job, build_resources, build_timeout};
 pub(crate) use edge::{Backend, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};

@@ -50,6 +50,8 @@ pub struct Contributor {
     /// Components above `rc1` that its steps of [`Stage::Stored`] need, such as a database. Those that are off are
     /// left out.
     pub stores: &'static [&'static str],
+    /// Values that name something of production which the family writes to, such as a bucket. A drill empties them.
+    pub emptied_in_drill: &'static [&'static str],
     /// Changes one of its saved objects before that is restored.
     pub adapt: fn(&mut Value),
     /// Its steps. It is asked before the first write, when nothing may be installed yet.
@@ -74,6 +76,7 @@ impl Contributor {
             leases: |_| Vec::new(),
             held_path: |_| None,
             stores: &[],
+            emptied_in_drill: &[],
             adapt: |_| {},
             restore: |_| Box::pin(async { Ok(Vec::new()) }),
             warnings: |_| Box::pin(async { Vec::new() }),

@@ -12,8 +12,8 @@ use bko_backup::{Addressing, Credentials, Place, S3Settings};
 use bko_base::error::{Failure, not_ready};
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_base::object::Live;
-use bko_core::manifest::Rendered;
 use bko_core::manifest::export::Recipe;
+use bko_core::manifest::{Rendered, own_components};
 use bko_core::plan::{Record, Settings};
 use bko_core::profile::{Values, kept_defaults};
 use bko_engine::cli::Global;
@@ -39,6 +39,8 @@ pub struct Installation {
     pub rendered: Rendered,
     /// Its values.
     pub values: Values,
+    /// The own components of its profile, also those that a drill leaves out.
+    pub(crate) own_components: Vec<String>,
     /// Whether the caller is the nightly Job, and not a person.
     pub is_nightly: bool,
     /// Whether the archive goes where `--to` says, and so must not depend on the installation's place.
@@ -64,7 +66,15 @@ impl Installation {
             if is_file { failure.hint(hint) } else { failure }
         })?;
         let rendered = flags.render(global, &profile, &values)?;
-        Ok(Self { client: client.clone(), rendered, values, is_nightly: false, is_saved_elsewhere: false })
+        let own_components = own_components(&profile);
+        Ok(Self {
+            client: client.clone(),
+            rendered,
+            values,
+            own_components,
+            is_nightly: false,
+            is_saved_elsewhere: false,
+        })
     }
 
     /// What is installed in a cluster, and the namespace of its record. `None` if nothing is.

@@ -19,9 +19,9 @@ use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
 use crate::object::{Live, Object, ObjectId};
 use crate::plan::orphan::KEEP;
 use crate::plan::{drop_placeholders, is_secret};
-use crate::profile::Values;
 use crate::profile::own::{COMPONENTS, OwnComponent, not_found};
 use crate::profile::pack::{Content, File, Manifest, Pack, documents};
+use crate::profile::{Profile, Values};
 use crate::value::syntax::relocated;
 
 /// The label of every object of an own component. Its value is the component's name.
@@ -85,6 +85,21 @@ pub(super) fn add(
     own.sort_by_key(|object| kinds::find(&object.id.group, &object.id.kind).unwrap_or(kinds::custom(true)).order);
     rendered.objects.extend(own);
     rendered.objects.sort_by_key(|object| object.runlevel);
+}
+
+/// In a restore drill, removes the own components that were not asked for. They have production's credentials, and
+/// nothing tells which of them act outside the cluster.
+pub(super) fn leave_out_of_drill(rendered: &mut Rendered, values: &Values) {
+    if values.get("drill") != Some(&Value::Bool(true)) {
+        return;
+    }
+    let asked = values.get("drillComponents").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
+    rendered.objects.retain(|object| !is_own(object) || asked.iter().any(|name| *name == object.component));
+}
+
+/// The names of a profile's own components.
+pub fn own_components(profile: &Profile) -> Vec<String> {
+    profile.additions.components.iter().map(|component| component.declared.name.clone()).collect()
 }
 
 fn read_component(component: &OwnComponent, files: &[File], values: &Values, faults: &mut Vec<Fault>) -> Vec<Object> {

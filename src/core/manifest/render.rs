@@ -46,6 +46,7 @@ pub fn render_with_copy(
     if faults.is_empty() {
         faults = additions.customizations.apply(&mut rendered.objects);
     }
+    own::leave_out_of_drill(&mut rendered, values);
     let copy = pack.map(|pack| pack.into_storable_text(&mut faults)).or_else(|| additions.plain_text.clone());
     unless(faults, (rendered, copy))
 }

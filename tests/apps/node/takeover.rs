@@ -124,17 +124,22 @@ async fn drill(world: &World, s3: &S3) -> Result<()> {
     // The relay then refuses and counts each write.
     s3.set(Mode::Full);
     let before = (s3.faults(), s3.list("").await?);
+    let enforcer = crate::policies::enforce(world).await?;
     location::restore_ends(4, world, s3, "--drill").await?;
     let script = "bko-install cluster recover start shop; runs
         in_web 'cat /data/note'; shop pg psql db -- -Atc 'TABLE notes'
         echo workers $(kubectl -n app-shop get deployment/shop-worker -o jsonpath={.spec.replicas})
         echo suspended $(kubectl -n app-shop get cronjob/shop-bill -o jsonpath={.spec.suspend})";
     mentions(&run(world, script).await?, &["a stored file", "row of shop db\n", "workers 0", "suspended true"])?;
+    let rules = run(world, "kubectl -n app-shop get networkpolicies -o jsonpath={.items[*].spec.egress}").await?;
+    ensure!(!rules.contains("0.0.0.0/0"), "an app of the drill may reach the internet: {rules}");
+    let checks = "kubectl -n app-shop get deployment/shop-web -o jsonpath={..initContainers[0].args}";
+    mentions(&run(world, checks).await?, &["--require-closed"])?;
     for line in ["shop info", "! shop backups", "! shop pg backup db", "! shop volumes backup files"] {
         mentions(&run(world, line).await?, &["restore drill"])?;
     }
     ensure!((s3.faults(), s3.list("").await?) == before, "the drill has tried to change the backup location");
-    Ok(())
+    bko_testkit::policies::end(enforcer).await
 }
 
 async fn holds(world: &World, s3: &S3) -> Result<()> {

@@ -29,7 +29,7 @@ const SECTIONS: [(&str, &[&str]); 16] = [
     ("Apps: routing and edge", &["apps.routing", "edge"]),
     ("Console", &["console"]),
     ("Delivery", &["delivery"]),
-    ("Backups", &["backup", "drill"]),
+    ("Backups", &["backup", "drill", "drillComponents"]),
     ("Monitoring and notifications", &["monitors", "prometheus", "notify"]),
 ];
 

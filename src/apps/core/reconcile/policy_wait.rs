@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use super::context::{Pass, Step};
 use super::revision;
 use crate::api::Release;
-use crate::render::{AGENT_CONTAINER, WAIT_CONTAINER, await_policies, fill_volumes};
+use crate::render::{AGENT_CONTAINER, WAIT_CONTAINER, await_policies, awaits_policies, fill_volumes};
 
 /// Seconds between two looks at instances that may lack the image of an earlier version.
 const PULL_CHECK_INTERVAL: u64 = 10;
@@ -23,7 +23,7 @@ pub(super) fn add(pass: &mut Pass<'_>, wanted: &mut Deployment, release: &Releas
     let current = revision::of_template(template).map(str::to_owned);
     let Some(pod) = template.spec.as_mut() else { return Ok(()) };
     fill_volumes(pod, &release.spec, process, pass.config);
-    if pass.config.policy_wait_seconds == 0 && pod.init_containers.is_none() {
+    if !awaits_policies(pass.config) && pod.init_containers.is_none() {
         return Ok(());
     }
     let live = pass.deployment(process).unwrap_or_default();

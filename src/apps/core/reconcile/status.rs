@@ -53,7 +53,7 @@ pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {
         state = State::new(AppPhase::Sleeping, "Sleeping", message);
     }
     if pass.config.drill && matches!(state.phase, AppPhase::Running | AppPhase::Sleeping) {
-        let message = "this is a restore drill, so workers and schedules do not run";
+        let message = "this is a restore drill, so workers and schedules do not run, and nothing outside the cluster is reachable";
         state.message += &format!("; {message}");
         condition::set(&mut pass.status.conditions, condition::new(DRILL, true, DRILL, message, None, pass.now));
     } else {

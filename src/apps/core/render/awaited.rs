@@ -1,7 +1,8 @@
 //! The init container in which a pod waits for its network policies and its add-ons.
 //!
 //! kube-router learns of a pod only after its first container has started. Until then nothing filters the pod's own
-//! connections, and every server with a policy refuses them.
+//! connections, and every server with a policy refuses them. In a restore drill the container fails unless the
+//! policies apply, so that the app's code never starts with a way to production.
 
 use bko_workload::parts;
 use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, PodSpec, ResourceRequirements, SecretKeySelector};
@@ -15,28 +16,40 @@ pub(crate) const WAIT_CONTAINER: &str = "0-addons";
 /// How much later than the pod's own node that of an add-on may learn of the pod. It is short, because an add-on that
 /// is down delays each instance by as much.
 const ADMISSION_SECONDS: u32 = 5;
+/// The least time that a pod of a restore drill gives its policies.
+const DRILL_SECONDS: u32 = 30;
+
+/// Whether new pods wait until their network policies apply.
+pub(crate) fn awaits_policies(config: &Config) -> bool {
+    config.policy_wait_seconds > 0 || config.drill
+}
 
 /// Lets the pod of a run wait until its policies apply, and the add-ons of its release accept a connection.
 pub fn await_addons(pod: &mut PodSpec, release: &Release, config: &Config) {
-    let least = if config.policy_wait_seconds > 0 { ADMISSION_SECONDS } else { 0 };
+    let least = if awaits_policies(config) { ADMISSION_SECONDS } else { 0 };
     add_wait(pod, release, config, config.addons.wait_seconds.max(least));
 }
 
 /// Lets an instance wait for its policies, and briefly for its add-ons, on a cluster whose policies apply late.
 pub(crate) fn await_policies(pod: &mut PodSpec, release: &Release, config: &Config) {
-    if config.policy_wait_seconds > 0 {
+    if awaits_policies(config) {
         add_wait(pod, release, config, ADMISSION_SECONDS);
     }
 }
 
 /// The flags that name a server which accepts every pod, and which only the project's egress rules close.
 fn policy_flags(config: &Config) -> Vec<String> {
+    let store = crate::config::STORE.trim_start_matches("https://");
+    if config.drill {
+        // Some networks leave the node open, and with it the API server. A pod is always subject to the policies.
+        let seconds = config.policy_wait_seconds.max(DRILL_SECONDS);
+        return vec![format!("--closed={store}"), format!("--closed-seconds={seconds}"), "--require-closed".into()];
+    }
     if config.policy_wait_seconds == 0 {
         return Vec::new();
     }
     // The API server is the better one, since it is up before any pod after a reboot. But its address may be public,
     // and is then closed only if the installation knows it.
-    let store = crate::config::STORE.trim_start_matches("https://");
     let closed = if config.server_addresses.is_empty() { store } else { "kubernetes.default.svc:443" };
     vec![format!("--closed={closed}"), format!("--closed-seconds={}", config.policy_wait_seconds)]
 }
@@ -53,7 +66,9 @@ fn add_wait(pod: &mut PodSpec, release: &Release, config: &Config, seconds: u32)
         }
     }
     let awaited = [policy_flags(config), addresses].concat();
-    if awaited.is_empty() || seconds == 0 || !config.network_policy || !place(pod, release, config) {
+    let can_wait = !awaited.is_empty() && seconds > 0 && config.network_policy && place(pod, release, config);
+    // In a drill, a pod that cannot make the check must not start either.
+    if !can_wait && !config.drill {
         return;
     }
     let words = ["app-agent".to_owned(), "await".to_owned(), format!("--seconds={seconds}")];

@@ -158,9 +158,16 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPol
         pod_selector: Some(app_pods()),
         policy_types: Some(vec!["Ingress".into(), "Egress".into()]),
         ingress: Some(vec![NetworkPolicyIngressRule { from: Some(from.collect()), ports: None }]),
-        egress: Some(vec![to(vec![own, projects]), dns_rule(&config.dns_peers), to(internet(config))]),
+        egress: Some(vec![to(vec![own, projects]), dns_rule(&config.dns_peers)]),
     };
-    let further = [config.garage.as_ref().map(|_| to_garage()), to_public_addresses(config), to_servers(config)];
+    // A drill has production's credentials, and its values may still name production's servers.
+    let outside = |rule: Option<NetworkPolicyEgressRule>| rule.filter(|_| !config.drill);
+    let further = [
+        outside(Some(to(internet(config)))),
+        config.garage.as_ref().map(|_| to_garage()),
+        to_public_addresses(config),
+        outside(to_servers(config)),
+    ];
     all.egress.get_or_insert_default().extend(further.into_iter().flatten());
     let platform = config.farm_namespaces.iter().map(String::as_str).chain([NAMESPACE]);
     let builds = egress_spec(having(label::BUILD), vec![to(platform.map(namespace).collect())]);
@@ -252,6 +259,19 @@ mod tests {
         }]);
         assert_eq!(egress(&["nginx"], &[443]), want);
         assert_eq!([egress(&["nginx"], &[]), egress(&[], &[443])], [json!([]), json!([])]);
+    }
+
+    #[test]
+    fn in_a_drill_no_policy_lets_a_pod_out_of_the_cluster() {
+        let config = json!({"drill": true, "routing": {"mode": "edge"}, "serverAddresses": ["203.0.113.7/32"]});
+        let all =
+            policies(&App::new("shop", Default::default()), "shop", &bko_base::json::from_value(&config).unwrap());
+        let rules = Vec::from_iter(all.into_iter().flat_map(|policy| policy.spec.unwrap().egress.unwrap_or_default()));
+        let is_inside = |rule: &&NetworkPolicyEgressRule| {
+            rule.to.as_ref().is_some_and(|to| !to.is_empty() && to.iter().all(|peer| peer.ip_block.is_none()))
+        };
+        let outside = rules.iter().filter(|rule| !is_inside(rule) && **rule != dns_rule(&Config::default().dns_peers));
+        assert_eq!((rules.len(), json!(Vec::from_iter(outside))), (5, json!([])));
     }
 
     #[test]

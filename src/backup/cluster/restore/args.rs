@@ -34,9 +34,13 @@ pub struct RestoreArgs {
     /// Start a database, volume, bucket or Redis empty if it has no backup, so that its app can start
     #[arg(long, conflicts_with_all = ["no_wait", "state_dir"])]
     pub(super) accept_empty: bool,
-    /// Test the backups: only read the backup location, and start no worker, schedule, webhook or notification
+    /// Test the backups: only read the backup location, let no app out of the cluster, and start no worker, schedule,
+    /// webhook, notification or own component
     #[arg(long, conflicts_with_all = ["abandon", "state_dir"])]
     pub(super) drill: bool,
+    /// Install this own component in the drill, with its real credentials and its access to the network; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "drill")]
+    pub(super) with_component: Vec<String>,
     /// Take over the backup location from the archive's installation, without checking that nothing else writes there
     #[arg(long, conflicts_with_all = ["abandon", "drill", "state_dir"])]
     pub(super) take_over: bool,
@@ -100,6 +104,7 @@ impl RestoreArgs {
     pub(super) fn has_values(&self) -> bool {
         let it = &self.init.bundle;
         let has_none = it.files.is_empty() && it.set.is_empty() && it.set_string.is_empty() && it.unset.is_empty();
-        !has_none || it.reset_values || it.image.is_some() || it.executables.is_given()
+        let has_image = it.image.is_some() || it.executables.is_given();
+        !has_none || it.reset_values || has_image || !self.with_component.is_empty()
     }
 }

@@ -42,7 +42,7 @@ pub(super) async fn restore(
     contributors: &[Contributor],
     global: &Global,
 ) -> Result<(), Failure> {
-    let mut goal = Goal::of(client, opened, &plan.name, args, global).await?;
+    let mut goal = Goal::of(client, opened, &plan.name, (args, contributors), global).await?;
     let mut originals = Originals::default();
     let location = match Location::of_copy(&goal.installation, opened).filter(|_| args.dry_run) {
         Some(copy) => copy,

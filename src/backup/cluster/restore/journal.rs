@@ -33,6 +33,9 @@ pub(super) struct Asked {
     pub(super) classes: Classes,
     #[serde(default)]
     pub(super) drill: bool,
+    /// The own components that a drill installs.
+    #[serde(default)]
+    pub(super) components: Vec<String>,
 }
 
 impl std::fmt::Display for Asked {
@@ -41,6 +44,7 @@ impl std::fmt::Display for Asked {
         if self.drill {
             f.write_str(" --drill")?;
         }
+        self.components.iter().try_for_each(|name| write!(f, " --with-component {name}"))?;
         self.projects.iter().try_for_each(|project| write!(f, " --project {project}"))?;
         self.classes.iter().try_for_each(|(old, new)| write!(f, " --map-storage-class {old}={new}"))
     }

@@ -19,6 +19,7 @@ use super::journal::{Asked, Journal, Reached};
 use super::objects::{OBJECTS_AT_ONCE, Objects, Standing};
 use super::shape::{self, Classes};
 use crate::api;
+use crate::contract::Contributor;
 use crate::installation::{self, Installation};
 use crate::layout::Opened;
 use crate::note::JOURNAL;
@@ -43,7 +44,7 @@ impl Goal {
         client: &Client,
         opened: &Opened,
         name: &str,
-        args: &RestoreArgs,
+        (args, contributors): (&RestoreArgs, &[Contributor]),
         global: &Global,
     ) -> Result<Self, Failure> {
         let namespace = opened.manifest.namespaces.get("namespaces.operator");
@@ -87,7 +88,7 @@ impl Goal {
             let had_place = saved.is_none_or(|saved| saved.rendered.families.contains("backup"));
             let has = |component: &str| had_place && component == "backup-place";
             settings.defaults = kept_defaults(bundle::bundle(global)?, &settings.defaults, has);
-            set_drill(&mut settings, args.drill);
+            set_drill(&mut settings, &journal.asked, contributors);
         }
         let mut installation = Installation::render(client, global, flags, &settings, stored.as_ref())?;
         if found.is_none() {
@@ -106,13 +107,24 @@ impl Goal {
 }
 
 /// As a default of the installation, it outlasts `cluster init` with `--reset-values` or another profile.
-fn set_drill(settings: &mut Settings, is_drill: bool) {
+fn set_drill(settings: &mut Settings, asked: &Asked, contributors: &[Contributor]) {
     settings.overrides.remove("drill");
     settings.defaults.remove("drill");
-    settings.defaults.extend(is_drill.then(|| ("drill".to_owned(), Value::Bool(true))));
+    if !asked.drill {
+        return;
+    }
+    settings.defaults.insert("drill".to_owned(), Value::Bool(true));
+    settings.overrides.insert("drillComponents".to_owned(), asked.components.clone().into());
+    let emptied = contributors.iter().flat_map(|contributor| contributor.emptied_in_drill);
+    settings.overrides.extend(emptied.map(|name| ((*name).to_owned(), Value::from(""))));
 }
 
 fn check_drill(installation: &Installation, journal: &Journal) -> Result<(), Failure> {
+    let own = &installation.own_components;
+    if let Some(unknown) = journal.asked.components.iter().find(|name| !own.contains(name)) {
+        let hint = format!("its profile has {} own components: {}", own.len(), excerpt(own.iter()));
+        return Err(usage(format!("the archive has no own component {unknown:?}")).hint(hint));
+    }
     if journal.is_fresh && journal.asked.drill != installation.is_drill() {
         return Err(usage("a restore sets the value \"drill\" itself").hint("omit that value, and use --drill"));
     }
@@ -132,7 +144,14 @@ fn asked(opened: &Opened, args: &RestoreArgs) -> Result<Asked, Failure> {
         return Err(usage(format!("the archive has no project {unknown:?}")).hint(hint));
     }
     let classes = args.map_storage_class.iter().cloned().collect();
-    Ok(Asked { archive: opened.id.clone(), projects: projects.into_iter().collect(), classes, drill: args.drill })
+    let components = Vec::from_iter(BTreeSet::from_iter(args.with_component.iter().cloned()));
+    Ok(Asked {
+        archive: opened.id.clone(),
+        projects: projects.into_iter().collect(),
+        classes,
+        drill: args.drill,
+        components,
+    })
 }
 
 /// The values of an installation as settings, with the classes renamed that its profile names too.

@@ -1,13 +1,10 @@
 //! How a restore becomes the only writer of a backup location, or a drill only a reader. IO: that location, and the
 //! API server.
 
-use std::collections::BTreeSet;
-
 use anyhow::Result;
 use bko_backup::Place;
 use bko_backup::owner::{self, Writer};
 use bko_base::error::{Failure, failed, refused};
-use bko_core::manifest::is_own;
 use bko_engine::cli::{Global, report};
 use jiff::Timestamp;
 
@@ -50,12 +47,12 @@ impl Takeover<'_> {
                 .push(format!("{problem}; so the location is not checked for other writers or for newer data"));
         }
         if self.args.drill {
-            plan.warnings.push(
-                "this is a drill: it only reads the backup location, and starts no worker, schedule, release command, \
-                 package, log drain or notification; web processes do run, with their real credentials"
+            plan.notes.push(
+                "this is a drill: it only reads the backup location, lets no app or build out of the cluster, and \
+                 starts no worker, schedule, release command, package, log drain or notification"
                     .into(),
             );
-            plan.warnings.extend(self.own_components_warning());
+            self.describe_own_components(plan);
         }
         let Some(access) = self.location.readable().filter(|_| self.is_due()) else { return Ok(()) };
         let (root, url) = (&access.root, self.goal.installation.text("backup.url"));
@@ -71,17 +68,21 @@ impl Takeover<'_> {
         Ok(())
     }
 
-    /// A drill cannot tell which own components the apps need, and which act on production.
-    fn own_components_warning(&self) -> Option<String> {
-        let own = self.goal.installation.rendered.objects.iter().filter(|object| is_own(object));
-        let names: BTreeSet<&str> = own.map(|object| object.component.as_str()).collect();
-        (self.goal.journal.is_fresh && !names.is_empty()).then(|| {
-            format!(
-                "the drill installs these own components with their real credentials: {}; if one acts outside the \
-                 cluster, pass a --profile without it",
-                Vec::from_iter(names).join(", ")
-            )
-        })
+    fn describe_own_components(&self, plan: &mut Plan<'_>) {
+        let Goal { installation, journal, .. } = self.goal;
+        let asked = &journal.asked.components;
+        let left_out = installation.own_components.iter().filter(|name| !asked.contains(name));
+        let left_out = Vec::from_iter(left_out.map(String::as_str)).join(", ");
+        if journal.is_fresh && !left_out.is_empty() {
+            plan.notes.push(format!(
+                "the drill leaves out these own components: {left_out}; if the apps need one, and it does not act on \
+                 production, add --with-component NAME"
+            ));
+        }
+        if !asked.is_empty() {
+            let names = asked.join(", ");
+            plan.warnings.push(format!("the drill installs these own components with their real credentials: {names}"));
+        }
     }
 
     /// Runs before the first write to the cluster: refuses a location that is in use, and stores a key that works.

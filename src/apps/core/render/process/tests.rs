@@ -171,6 +171,17 @@ fn where_policies_apply_late_a_run_without_add_ons_waits_until_a_server_is_close
 }
 
 #[test]
+fn in_a_drill_a_run_starts_only_behind_its_policies() {
+    for config in [json!({"drill": true}), json!({"drill": true, "networkPolicy": false})] {
+        for pod in runs(json!({}), config) {
+            let closed = "--closed=registry.bko-apps.svc:5001";
+            let want = json!(["app-agent", "await", "--seconds=5", closed, "--closed-seconds=30", "--require-closed"]);
+            assert_eq!(pod["initContainers"][0]["args"], want);
+        }
+    }
+}
+
+#[test]
 fn a_run_waits_only_on_a_node_that_can_run_our_image() {
     for (theirs, waits, node) in [
         (json!(["amd64"]), true, "amd64"),

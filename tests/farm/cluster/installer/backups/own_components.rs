@@ -25,9 +25,18 @@ pub(crate) async fn an_own_component_is_restored_without_its_folder(cluster: Arc
     site.bko("backup --nightly --kubeconfig job").await?.expect(0);
 
     site.lose().await?;
-    let drill = format!("{} --drill --dry-run", Site::restore());
+    let drill = format!("{} --drill", Site::restore());
+    site.bko(&format!("{drill} --with-component other")).await?.expect(2).says("no own component \"other\"");
+    let plan = site.bko(&format!("{drill} --with-component shop --dry-run")).await?.expect(0).out;
+    assert!(plan.contains("with their real credentials: shop") && !plan.contains("leaves out"), "{plan}");
     let plan = site.bko(&drill).await?.expect(0).out;
-    assert!(plan.contains("installs these own components with their real credentials: shop;"), "{plan}");
+    assert!(plan.contains("leaves out these own components: shop;"), "{plan}");
+    assert_eq!(
+        [site.get(guest, "secret/shop").await?, site.get(guest, "configmap/shop").await?],
+        [Value::Null, Value::Null]
+    );
+    site.lose().await?;
+
     site.bko(&format!("{} --take-over", Site::restore())).await?.expect(0);
     let data = json!({"password": STANDARD.encode("rotated"), "added": STANDARD.encode("later")});
     assert_eq!(site.get(guest, "secret/shop").await?["data"], data);

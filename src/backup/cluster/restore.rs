@@ -68,7 +68,7 @@ async fn open<'a>(
     global: &Global,
 ) -> Result<(Opened, Plan<'a>), Failure> {
     let identities = Identity::read(args.identity.as_deref().context("--identity is missing")?)?;
-    let source = args.source.source(global, args.namespace.as_deref(), &args.init.bundle).await?;
+    let source = args.source.source(global, args.namespace.as_deref(), &args.without_images()).await?;
     let (place, name) = source.choose(name, Some(of), wanted, global).await?;
     let opened = Opener { identities: &identities, max_json_values: args.max_json_values }.open(&place, &name).await?;
     let location = place.locate(&name);

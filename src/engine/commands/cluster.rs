@@ -34,6 +34,7 @@ use crate::cli::exit::Failure;
 use crate::cli::screen::TerminalArgs;
 use crate::cli::{Examples as _, Global, OutputArgs, block_on, report, session};
 use crate::cluster::{Cluster, Reporter, lock};
+pub use image::bundled::{AirGap, show_flags};
 pub use init::InitArgs;
 use view::Live;
 

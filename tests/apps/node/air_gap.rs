@@ -48,7 +48,21 @@ async fn single_server(world: &World) -> Result<()> {
         world.stage("base images", world.ends(0, "", "bko-install app registry import platform.tar")).await?;
     mentions(&imported, &[BASE, "/farm/bundle/docker.io"])?;
     world.stage("an app with a database and a volume", deploy(world)).await?;
-    world.stage("a backup of the volume", back_up(world)).await
+    world.stage("a backup of the volume", back_up(world)).await?;
+    world.stage("a restore on an empty server", restore(world, &s3)).await?;
+    mentions(&world.sh("", pinned).await?, &["library/bko-install:", "library/postgres:", "restic/restic:"])
+}
+
+/// The app is rebuilt only once its base image has been imported again, so the restore does not wait for it.
+async fn restore(world: &World, s3: &S3) -> Result<()> {
+    world.ends(0, "", "bko-install cluster backup").await?;
+    location::lose(world, s3).await?;
+    remove_images(world).await?;
+    let flags = "--bundle platform.tar --take-over --no-wait";
+    let refused = location::restore_ends(1, world, s3, &format!("{flags} --set prometheus.enabled=true")).await?;
+    mentions(&refused, &["the bundle lacks", "prom/prometheus"])?;
+    nothing_is_written(world).await?;
+    location::restore_ends(0, world, s3, flags).await.map(drop)
 }
 
 async fn with_registry(world: &World) -> Result<()> {
@@ -103,6 +117,10 @@ async fn prepare(world: &World, s3: &S3, mirror: &str) -> Result<()> {
     location::prepare(world, s3).await?;
     write("mirror.yaml", json!({"registries": {"mirrors": {"docker.io": [mirror]}}}).to_string())?;
     world.stage("bundle create", create(world)).await?;
+    remove_images(world).await
+}
+
+async fn remove_images(world: &World) -> Result<()> {
     let script = format!(
         "images='{} images'
         pause=$($images list | awk '$1 ~ /pause/ {{ last = $3 }} END {{ print last }}')

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use bko_base::error::{Failure, usage};
 use bko_base::names::{dns_label, object_name};
 use bko_engine::cli::Output;
-use bko_engine::commands::cluster::InitArgs;
+use bko_engine::cli::bundle::BundleArgs;
+use bko_engine::commands::cluster::{AirGap, InitArgs, show_flags};
 
 use crate::contract::Conflict;
 use crate::shelf::SourceArgs;
@@ -72,9 +73,9 @@ pub struct RestoreArgs {
     pub(super) init: InitArgs,
 }
 
-/// A restore chooses the components itself.
+/// A restore chooses the components itself, and takes a bundle of images as `init` does.
 fn without_choice(arg: clap::Arg) -> clap::Arg {
-    if matches!(arg.get_id().as_str(), "only" | "skip") { arg.hide(true) } else { arg }
+    if matches!(arg.get_id().as_str(), "only" | "skip") { arg.hide(true) } else { show_flags(arg) }
 }
 
 fn class_pair(text: &str) -> Result<(String, String), String> {
@@ -97,14 +98,36 @@ impl RestoreArgs {
             return Err(usage("a restore installs all components, so --only and --skip cannot be used")
                 .hint("choose projects with --project"));
         }
+        if self.state_dir.is_some() && self.has_image_bundle() {
+            return Err(usage("a state folder has no images to restore").hint("omit --bundle"));
+        }
         Ok(())
+    }
+
+    /// Whether `--bundle` names a file of images, and not a folder of manifests.
+    fn has_image_bundle(&self) -> bool {
+        self.init.bundle.bundle.as_ref().is_some_and(|path| !path.is_dir())
+    }
+
+    /// The flags that choose values, for a reader that needs no image.
+    pub(super) fn without_images(&self) -> BundleArgs {
+        let flags = &self.init.bundle;
+        BundleArgs { bundle: flags.bundle.clone().filter(|_| !self.has_image_bundle()), ..flags.clone() }
+    }
+
+    /// Verifies the bundle of images, if there is one, and returns the flags with the values that it stands for.
+    pub(super) fn open_images(&self) -> Result<(BundleArgs, Option<AirGap>), Failure> {
+        let InitArgs { bundle, own_image, .. } = &self.init;
+        let mut flags = if self.has_image_bundle() { own_image.beside(bundle) } else { bundle.clone() };
+        let images = AirGap::open(own_image, &mut flags)?;
+        Ok((flags, images))
     }
 
     /// Whether a flag changes the values or the image.
     pub(super) fn has_values(&self) -> bool {
         let it = &self.init.bundle;
         let has_none = it.files.is_empty() && it.set.is_empty() && it.set_string.is_empty() && it.unset.is_empty();
-        let has_image = it.image.is_some() || it.executables.is_given();
+        let has_image = it.image.is_some() || it.executables.is_given() || self.has_image_bundle();
         !has_none || it.reset_values || has_image || !self.with_component.is_empty()
     }
 }

@@ -78,7 +78,8 @@ impl Goal {
             )
             .hint("change them with `bko-install cluster init`"));
         }
-        let flags = &args.init.bundle;
+        let (flags, images) = args.open_images()?;
+        let flags = &flags;
         let stored = found.as_ref().map_or_else(|| opened.stored_profile(), |found| Ok(found.stored.clone()))?;
         let mut settings = found.as_ref().map_or(record, |found| &found.record).run.settings.clone();
         if found.is_none() {
@@ -101,6 +102,14 @@ impl Goal {
         }
         same_namespaces(opened, &installation)?;
         check_drill(&installation, &journal)?;
+        if let Some(images) = images {
+            // The installer takes this executable's image, and not the one that the archive's installation ran.
+            let settings = Settings { image: flags.default_image()?, ..settings.clone() };
+            let Installation { values, rendered, .. } =
+                Installation::render(client, global, flags, &settings, stored.as_ref())?;
+            let (cluster, asked) = (installation::cluster(client), (&args.init.own_image, flags));
+            images.check((&cluster, global), asked, (&values, &rendered), args.init.skip_checks).await?;
+        }
         let has_own_version = found.is_some_and(|found| found.record.run.version == bko_base::VERSION);
         Ok(Self { installation, settings, journal, is_resumed, has_own_version })
     }

@@ -43,7 +43,7 @@ fn repository(text: &str) -> Result<Repository, String> {
 
 impl ImageArgs {
     /// The bundle's options, and the values that these flags stand for.
-    pub(super) fn beside(&self, bundle: &BundleArgs) -> BundleArgs {
+    pub fn beside(&self, bundle: &BundleArgs) -> BundleArgs {
         let mut bundle = bundle.clone();
         // These flags win over both kinds of argument, and `--set-string` is read after `--set`.
         let last = if bundle.set_string.is_empty() { &mut bundle.set } else { &mut bundle.set_string };

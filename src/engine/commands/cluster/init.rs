@@ -115,7 +115,9 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         (asked.executables.open()?.clone(), options(args.allow, &args.choice, &wanted.rendered)?);
     let mut options = Options { scope, stop_after, skip_checks, image, executables, ..allowed };
     if let Some(air_gap) = air_gap {
-        let checked = air_gap.check((&cluster, global), (&args.own_image, &asked), &wanted, skip_checks).await?;
+        let checked = air_gap
+            .check((&cluster, global), (&args.own_image, &asked), (&wanted.values, &wanted.rendered), skip_checks)
+            .await?;
         options.bundle = Some(checked);
     }
     let entry_points = args.dns.entry_points(&wanted.rendered, &options);

@@ -50,7 +50,7 @@ async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
     let mut wanted = bundle::Source::new(&cluster, global, &asked)?.wanted(args.allow.adopt).await?;
     let image = args.own_image.complete(&cluster, &asked, &mut wanted).await?;
     if let Some(air_gap) = air_gap {
-        air_gap.check((&cluster, global), (&args.own_image, &asked), &wanted, false).await?;
+        air_gap.check((&cluster, global), (&args.own_image, &asked), (&wanted.values, &wanted.rendered), false).await?;
     }
     let options = Options { image, ..options(args.allow, &args.choice, &wanted.rendered)? };
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };

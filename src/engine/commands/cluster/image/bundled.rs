@@ -1,10 +1,11 @@
-//! `--bundle FILE` and `--registry` of `init` and `plan`. Everything here only reads.
+//! `--bundle FILE` and `--registry` of `init`, `plan` and `restore`. Everything here only reads.
 
 use std::sync::Arc;
 
 use bko_base::VERSION;
 use bko_base::error::{failed, usage};
-use bko_core::profile::{ARCHITECTURES, IMAGE};
+use bko_core::manifest::Rendered;
+use bko_core::profile::{ARCHITECTURES, IMAGE, Values};
 use clap::{Arg, Args};
 use serde_json::Value;
 
@@ -15,7 +16,6 @@ use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, push, session};
 use crate::cluster::{Cluster, Event};
 use crate::commands::bundle::registry;
-use crate::commands::cluster::bundle::Wanted;
 use crate::commands::images::{self, ListedImage};
 use crate::image::{self, DEFAULT_REPOSITORY};
 use crate::install::image::bundled::{BundledImages, require_architectures};
@@ -33,7 +33,7 @@ pub(super) struct AirGapArgs {
 }
 
 /// Shows both flags in a command that takes a file as `--bundle`. That flag's meaning for a folder stays hidden.
-pub(in crate::commands::cluster) fn show_flags(arg: Arg) -> Arg {
+pub fn show_flags(arg: Arg) -> Arg {
     const HELP: &str = "Take all images from this file of `bundle create`, which is verified first";
     match arg.get_id().as_str() {
         "bundle" => arg.hide(false).value_name("FILE").help(HELP),
@@ -43,7 +43,7 @@ pub(in crate::commands::cluster) fn show_flags(arg: Arg) -> Arg {
 }
 
 /// A verified bundle that has not been compared with the cluster yet.
-pub(in crate::commands::cluster) struct AirGap {
+pub struct AirGap {
     archive: Archive,
     registry: Option<String>,
     /// The name under which our own image is installed from the registry.
@@ -52,10 +52,7 @@ pub(in crate::commands::cluster) struct AirGap {
 
 impl AirGap {
     /// Verifies the file of `--bundle`, if there is one, and replaces the flag in `asked` with the values it stands for.
-    pub(in crate::commands::cluster) fn open(
-        own_image: &ImageArgs,
-        asked: &mut BundleArgs,
-    ) -> Result<Option<Self>, Failure> {
+    pub fn open(own_image: &ImageArgs, asked: &mut BundleArgs) -> Result<Option<Self>, Failure> {
         let flags = &own_image.air_gap;
         let Some(file) = asked.bundle.take_if(|path| !path.is_dir()) else {
             if flags.registry.is_some() {
@@ -83,30 +80,30 @@ impl AirGap {
     }
 
     /// Checks that the bundle fits the nodes and the values. `is_lenient` lets pass what the nodes may handle by themselves.
-    pub(in crate::commands::cluster) async fn check(
+    pub async fn check(
         self,
         (cluster, global): (&Cluster, &Global),
         (own_image, asked): (&ImageArgs, &BundleArgs),
-        wanted: &Wanted,
+        (values, rendered): (&Values, &Rendered),
         is_lenient: bool,
     ) -> Result<Arc<BundledImages>, Failure> {
-        let mirror = wanted.values.get(REGISTRY).and_then(Value::as_str).unwrap_or_default();
+        let mirror = values.get(REGISTRY).and_then(Value::as_str).unwrap_or_default();
         if self.registry.is_none() && !mirror.is_empty() {
             let error = format!("value \"{REGISTRY}\" is \"{mirror}\", so pods would not use images that are loaded");
             return Err(usage(error).hint(format!("pass `--registry {mirror}`, or `--unset {REGISTRY}`")));
         }
         let nodes = nodes(cluster).await.map_err(session::failure)?;
         require_architectures(&self.archive.contents.architectures, &nodes, is_lenient)?;
-        let mut listed = images::all(asked.bundle(global)?, &wanted.values, &wanted.rendered);
+        let mut listed = images::all(asked.bundle(global)?, values, rendered);
         // The run itself pushes our image to the value `images.repository`.
-        let is_pushed = wanted.values.repository().is_some();
+        let is_pushed = values.repository().is_some();
         listed.retain(|image| !(image.is_own && is_pushed) && self.own_copy.as_ref() != Some(&image.reference));
         for message in require_images(&self.archive.contents, self.registry.as_deref(), &listed, is_lenient)? {
             cluster.report(Event::Warning { message });
         }
         Ok(Arc::new(match &self.registry {
             Some(registry) => {
-                let client = own_image.registry.client(push::settings(&wanted.values))?;
+                let client = own_image.registry.client(push::settings(values))?;
                 BundledImages::for_registry(self.archive, client, registry)?
             }
             None => BundledImages::for_server(self.archive, &nodes)?,

@@ -43,6 +43,18 @@ pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 #[test]
+fn no_build_of_a_drill_leaves_the_cluster() {
+    let networks = |drill: &str| {
+        let extra = "networkPolicy.extraEgress=[{to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]";
+        let rendered = apps(&[drill, extra, "network.serverAddresses=[203.0.113.7/32]"]);
+        let of_builds = rendered.objects.iter().filter(|it| it.id.namespace.as_deref() == Some("buildkit-builds"));
+        let egress = json!(Vec::from_iter(of_builds.map(|it| &it.body["spec"]["egress"]))).to_string();
+        ["0.0.0.0/0", "::/0", "192.0.2.0/24", "203.0.113.7/32"].map(|network| egress.contains(network))
+    };
+    assert_eq!(["drill=false", "drill=true"].map(networks), [[true; 4], [false; 4]]);
+}
+
+#[test]
 fn other_profiles_have_nothing_of_it() {
     for profile in
         PLATFORM.bundle().unwrap().profiles.keys().filter(|name| !["apps", "local", "server"].contains(&name.as_str()))

@@ -119,7 +119,7 @@ impl ProjectDefaults {
 impl Rule {
     fn matches(&self, project: &Project) -> bool {
         let options = MatchOptions { require_literal_separator: true, ..MatchOptions::default() };
-        self.repo.allows(&project.repo)
+        (self.repo.is_empty() || self.repo.allows(&project.repo))
             && self.name.as_ref().is_none_or(|name| name.matches_with(&project.name, options))
             && self.arch.is_none_or(|arch| arch == project.arch)
     }

@@ -47,7 +47,8 @@ impl Jobs {
 
     async fn server_with(&self, cluster: &Cluster, flags: &[&str], env: &[(&str, &str)]) -> anyhow::Result<Server> {
         let providers = json!([self.issuer.provider("github")]).to_string();
-        let env = [&[("BUILDKIT_OPERATOR_OIDC_PROVIDERS", providers.as_str())], env].concat();
+        let everybody = ("BUILDKIT_OPERATOR_OIDC_REPO_ALLOWLIST", "*");
+        let env = [&[("BUILDKIT_OPERATOR_OIDC_PROVIDERS", providers.as_str()), everybody], env].concat();
         let server = Server::with(cluster, flags, &env).await?;
         let probe = json!({"key": "p0000000000000000", "buildId": "0123456789abcdef"});
         let token = self.token(&json!({}));

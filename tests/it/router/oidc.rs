@@ -32,7 +32,7 @@ fn patient() -> Timing {
 }
 
 fn providers(providers: &Value) -> Sources {
-    Sources { providers: Some(providers.to_string()), ..Sources::default() }
+    Sources { providers: Some(providers.to_string()), repo_allowlist: Some("*".to_owned()), ..Sources::default() }
 }
 
 impl Api {

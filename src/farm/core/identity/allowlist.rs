@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use crate::key::{KeyError, Repo};
 
-/// Patterns, of which one must match; none at all lets everybody in.
+/// Patterns, of which one must match. An empty list admits nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowlist(Vec<Pattern>);
 
@@ -77,7 +77,7 @@ impl Allowlist {
 
     /// Whether a repository may build.
     pub fn allows(&self, repo: &Repo) -> bool {
-        self.0.is_empty() || self.0.iter().any(|pattern| pattern.matches(repo))
+        self.0.iter().any(|pattern| pattern.matches(repo))
     }
 }
 
@@ -102,7 +102,7 @@ mod tests {
             let list = Allowlist::new(vec![pattern.parse().unwrap()]);
             assert_eq!(list.allows(&Repo::normalize(repo).unwrap()), allowed, "{pattern} {repo}");
         }
-        assert!(Allowlist::default().allows(&Repo::normalize("a/b").unwrap()));
+        assert!(!Allowlist::default().allows(&Repo::normalize("a/b").unwrap()));
     }
 
     #[test]

@@ -95,7 +95,7 @@ impl Config {
             Err((index, what)) => return fault(&place, format!("providers[{index}].{what}")),
         };
         let (place, patterns): (_, Vec<String>) = match given(sources.repo_allowlist) {
-            // For example "$A,$B" with both unset. An empty list would allow everybody.
+            // For example "$A,$B" with both unset.
             Some(text) if words(&text).is_empty() => {
                 return fault(ALLOWLIST, "contains no repository; write \"*\" to allow all".to_owned());
             }
@@ -127,10 +127,16 @@ impl Config {
         self.providers.iter().enumerate().find(|(_, provider)| provider.own_cluster)
     }
 
+    /// Whether a provider can admit nobody, because no repository is listed.
+    pub fn lacks_allowlist(&self) -> bool {
+        self.allowlist.is_empty() && !self.providers.iter().all(Provider::has_rules)
+    }
+
     /// The job that the verified claims of a provider's token stand for, if its repository may build.
     pub fn admit(&self, provider: &Provider, claims: &Claims) -> Result<Verified, TokenRefusal> {
         let verified = provider.identity(claims, &self.trusted_events)?;
-        if !self.allowlist.allows(&verified.repo) {
+        let is_left_to_rules = provider.has_rules() && self.allowlist.is_empty();
+        if !is_left_to_rules && !self.allowlist.allows(&verified.repo) {
             return Err(TokenRefusal::NotAllowed { kind: "repository", name: verified.repo.to_string() });
         }
         Ok(verified)
@@ -270,6 +276,25 @@ repoAllowlist: [github.com/acme/*]
         let config = Config::read(Sources { repo_allowlist, ..sources(FILE) }).unwrap().unwrap();
         assert_eq!(config.providers.len(), 2);
         assert!(allows(&config, "codeberg.org/c/y") && !allows(&config, "github.com/acme/shop"));
+    }
+
+    #[test]
+    fn only_rules_replace_the_allowlist() {
+        let accounts = "{type: kubernetes, audience: a, rules: [{namespace: ci, serviceAccount: b, repo: a.org/b/c}]}";
+        let custom = "{type: own, issuer: 'https://id.example.org', host: id.example.org, repoClaim: r}";
+        for (providers, list, lacks) in [
+            ("{type: github}".to_owned(), "[]", true),
+            ("{type: gitlab}".to_owned(), "[]", true),
+            (custom.to_owned(), "[]", true),
+            (format!("{accounts}, {{type: github}}"), "[]", true),
+            (accounts.to_owned(), "[]", false),
+            ("{type: github}".to_owned(), "['*']", false),
+        ] {
+            let file = format!("{{providers: [{providers}], repoAllowlist: {list}}}");
+            let config = Config::read(sources(&file)).unwrap().unwrap();
+            assert_eq!(config.lacks_allowlist(), lacks, "{file}");
+            assert_eq!(allows(&config, "github.com/stranger/shop"), list != "[]", "{file}");
+        }
     }
 
     #[test]

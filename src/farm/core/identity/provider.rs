@@ -204,6 +204,11 @@ impl Provider {
         })
     }
 
+    /// Whether its own rules say who may build. Any other provider vouches for every repository that it hosts.
+    pub fn has_rules(&self) -> bool {
+        self.kind == Kind::Kubernetes
+    }
+
     /// Whether it uses the default audience, so that its tokens also work on any other farm that does.
     pub fn has_default_audience(&self) -> bool {
         self.audience == AUDIENCE

@@ -42,6 +42,8 @@ impl<'a> Cluster<'a> {
         let domain = format!("--set=gateway.domains=[{DOMAIN}]");
         let mut init = bko(node, &["cluster", "init", "--profile=dev", &domain, "--set=cache.sizeGi=20"])?;
         init.args(["--set=projects.idleSeconds=2", "--set=adaptiveIdle.maxSeconds=0"]);
+        // The bare pod has no route, and so no certificates of its own.
+        init.arg("--set=identity.dataPath=shared");
         combined_output(init).await?;
         let service = Api::<Service>::namespaced(node.client(), OPERATOR).get("buildkit-operator-buildd").await?;
         let address = service.spec.and_then(|spec| spec.cluster_ip).context("the routing API has no address")?;

@@ -39,7 +39,7 @@ impl bko_testkit::Tier for Machine {
 
 /// The seconds until a fork's daemon serves, and the MB that its cache takes from the pool. Each file has 1 MB.
 async fn fork(tools: &Tools, state: PathBuf, storage: &str, files: u64) -> anyhow::Result<(f64, f64)> {
-    let flags = ["--allow-unisolated-forks", "--storage", storage];
+    let flags = ["--allow-unisolated-forks", "--seed-forks=true", "--storage", storage];
     let mut farm = Farm::at(tools, Who::Root, &flags, state)?;
     farm.start().await?;
     let own = farm.route(REPO)?;

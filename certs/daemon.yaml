@@ -1,5 +1,6 @@
-# What every daemon presents: in the cluster under its Service's name, and
-# through the gateway under every domain of it.
+# The names of daemons: in the cluster that of their Service, and through the gateway one under every domain of it.
+# The server makes each daemon's own certificate after this one. Daemons mount it only if the server cannot sign, or
+# with `identity.dataPath: shared`.
 name: daemon
 component: certificates
 runlevel: rc2

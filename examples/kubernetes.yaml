@@ -1,5 +1,5 @@
 # A pod that builds with nothing but its service account token and the farm's CA.
-# The farm has `identity.dataPath: project` and a provider `kubernetes`: docs/farm/identity.md.
+# The farm has a provider `kubernetes`: docs/farm/identity.md.
 # Once: kubectl create configmap farm-ca --from-file=ca.pem
 apiVersion: v1
 kind: Pod

@@ -3,9 +3,6 @@ extends: default
 values:
   apps:
     enabled: true
-  # A project reaches its own daemon and no other.
-  identity:
-    dataPath: project
   oidc:
     providers:
       - type: kubernetes

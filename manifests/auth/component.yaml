@@ -29,8 +29,8 @@ values:
   identity.dataPath:
     type: enum
     choices: [shared, project]
-    default: shared
-    description: "Client certificates that a daemon accepts: shared, all that the farm's CA signed; project, only those that /route issued for this daemon"
+    default: project
+    description: "Client certificates that a daemon accepts: project, only those that /route issued for this daemon; shared, all that the farm's CA signed, which the clients of buildkit-operator need. With auth.open the default is shared"
   identity.certificateLifetime:
     type: duration
     min: 10
@@ -42,7 +42,7 @@ values:
     format: name
     optional: true
     default: ""
-    description: Secret in the operator namespace from whose key "seed" each daemon's client CA is derived; created if it is missing, unless auth.generate is false. Empty means the key of the farm's CA
+    description: Secret in the operator namespace from whose key "seed" each daemon's client CA is derived; created if it is missing, unless auth.generate is false. Empty means the key of the farm's CA with certs.mode self, and otherwise buildkit-operator-seed
 generated:
   - namespace: "{{ namespaces.operator }}"
     secret: "{{ auth.tokenSecret }}"

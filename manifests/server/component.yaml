@@ -119,7 +119,7 @@ values:
     format: pattern
     restricts: true
     default: []
-    description: Repositories that identities may build, such as github.com/acme/*; empty means all
+    description: Repositories that identities may build, such as github.com/acme/*, or * for all; required unless all providers have the type kubernetes
   oidc.disable:
     type: bool
     default: false
@@ -267,7 +267,7 @@ values:
     description: Minimum seconds between the snapshots of a new project; 0 disables snapshots
   snapshots.seedForks:
     type: bool
-    default: true
+    default: false
     description: Whether a fork starts from its project's latest snapshot, which lets untrusted builds read that cache
   autoGrow.thresholdPct:
     type: int

@@ -8,6 +8,7 @@
 mod announce;
 mod apply;
 pub mod caches;
+mod certificate;
 mod cold_starts;
 pub mod companion_poller;
 mod crowding;
@@ -45,6 +46,7 @@ use std::time::Duration;
 use bko_core::certificate::derived::DeriveError;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build;
+use bko_farm_core::certificates::SignError;
 use bko_farm_core::config::DataPath;
 use bko_farm_core::expiry::Plan;
 use bko_farm_core::pass;
@@ -59,7 +61,7 @@ use bko_runtime::server::while_leading;
 use futures::FutureExt;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::DynamicObject;
@@ -85,6 +87,7 @@ pub struct Controller {
     metrics: Arc<Metrics>,
     sets: Api<StatefulSet>,
     services: Api<Service>,
+    secrets: Api<Secret>,
     slices: Api<EndpointSlice>,
     projects: Api<BuildProject>,
     claims: Api<PersistentVolumeClaim>,
@@ -134,6 +137,12 @@ pub enum ReconcileError {
     /// The daemon's client authority could not be made.
     #[error(transparent)]
     Trust(DeriveError),
+    /// The certificate that names all daemons cannot be read.
+    #[error("{0}")]
+    Wildcard(String),
+    /// The daemon's own certificate could not be made.
+    #[error(transparent)]
+    Sign(SignError),
     /// The API server would not keep what confines the daemon. The status says so.
     #[error("{0}")]
     Unsafe(String),
@@ -148,7 +157,7 @@ impl ReconcileError {
         match self {
             Self::Object { source, .. } => is_conflict(source),
             Self::Overtaken(_) => true,
-            Self::Trust(_) | Self::Unsafe(_) | Self::Status(_) => false,
+            Self::Trust(_) | Self::Wildcard(_) | Self::Sign(_) | Self::Unsafe(_) | Self::Status(_) => false,
         }
     }
 }
@@ -178,6 +187,7 @@ impl Controller {
             metrics,
             sets: Api::namespaced(client.clone(), &namespace),
             services: Api::namespaced(client.clone(), &namespace),
+            secrets: Api::namespaced(client.clone(), &namespace),
             slices: Api::namespaced(client.clone(), &namespace),
             projects: Api::namespaced(client.clone(), &namespace),
             claims: Api::namespaced(client.clone(), &namespace),
@@ -293,6 +303,9 @@ impl Drop for Term<'_> {
 /// One pass over one project. Returns when to look again.
 async fn reconcile(project: &BuildProject, ctx: &Controller) -> Result<Option<Duration>, ReconcileError> {
     ctx.track_start(&project.name_any());
+    if bko_farm_core::discard::copies::is_seeded_unasked(project, &ctx.settings) {
+        ctx.discard_copy(project).await?;
+    }
     let is_discarded = bko_farm_core::discard::pending(project).is_some();
     if is_discarded && let ControlFlow::Break(again) = Box::pin(ctx.discard(project)).await? {
         return Ok(again);

@@ -215,6 +215,8 @@ impl TryFrom<ServerArgs> for ServerSetup {
             args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(ServerSetupError::Config)?;
         let mut config = file.unwrap_or_else(|| FarmConfig::defaults().clone());
         args.gateway.apply(&mut config.gateway);
+        let unnamed = if args.config.is_some() { config.identity.data_path } else { args.route.default_data_path() };
+        config.identity.data_path = args.farm.data_path.unwrap_or(unnamed);
         let settings = args.route.settings(args.farm.settings(&config)?);
         if roles.contains(&Role::Controller) && args.farm.companion && settings.companion.is_none() {
             return Err(ServerSetupError::NoCompanionImage);

@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::executable::executable;
+use crate::pairs::Pairs;
 use crate::tools::Tools;
 use crate::{DEADLINE, Late, eventually, sandbox};
 
@@ -87,6 +88,7 @@ pub struct Farm {
     env: Vec<(&'static str, PathBuf)>,
     /// How many files `up` may open when it begins.
     open_files: Option<u64>,
+    pairs: Pairs,
 }
 
 /// Each farm has its own.
@@ -146,6 +148,7 @@ impl Farm {
             program,
             env,
             open_files,
+            pairs: Pairs::new(),
         })
     }
 
@@ -398,6 +401,9 @@ impl Farm {
         };
         let status = answer.split_whitespace().nth(1).context("no status")?.parse()?;
         let body = answer.split_once("\r\n\r\n").context("no body")?.1.to_owned();
+        if path == "/route" {
+            self.pairs.remember(&serde_json::from_str(&body).unwrap_or_default());
+        }
         Ok((status, body))
     }
 
@@ -465,9 +471,19 @@ impl Farm {
         Ok(command)
     }
 
-    /// `buildctl` with the credentials of this farm's clients.
+    /// A folder with `ca.pem`, and the `cert.pem` and `key.pem` that the last route to this endpoint calls for.
+    pub fn certificates_for(&self, endpoint: &str) -> PathBuf {
+        self.pairs.folder(endpoint, &self.state.join("certs/client"))
+    }
+
+    /// From now on, builds at `address` use the certificate of this route.
+    pub fn reach_at(&self, address: &str, routed: &Routed) {
+        self.pairs.alias(address, &routed.endpoint);
+    }
+
+    /// `buildctl` with the credentials of the endpoint's last route.
     pub fn asked(&self, endpoint: &str) -> Command {
-        let certificates = self.state.join("certs/client");
+        let certificates = self.certificates_for(endpoint);
         let mut command = Command::new(&self.buildctl);
         command.env_clear().env("HOME", ROOM).args(["--addr", endpoint]);
         for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
@@ -502,7 +518,7 @@ impl Farm {
 
     /// A build of any folder by `docker buildx`; what it printed.
     pub async fn buildx_folder(&self, endpoint: &str, context: &Path) -> anyhow::Result<String> {
-        let certificates = self.state.join("certs/client");
+        let certificates = self.certificates_for(endpoint);
         let config = self.state.with_extension("buildx");
         let run = async |arguments: &[String]| {
             let mut command = tokio::process::Command::new(&self.buildx);

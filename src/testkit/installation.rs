@@ -23,6 +23,7 @@ use tokio::net::TcpStream;
 use tokio::process::ChildStderr;
 
 use crate::held::Held;
+use crate::pairs::Pairs;
 use crate::server::status_and_json;
 use crate::{Node, eventually, executable, in_time, process};
 
@@ -34,6 +35,9 @@ pub const DOMAIN: &str = "builds.example.test";
 /// The context of a build with one step.
 const ONE_STEP: &str = "/run/bko/one-step";
 
+/// Of all clients on this node.
+static PAIRS: Pairs = Pairs::new();
+
 /// The installed farm.
 pub struct Installation<'a> {
     pub node: &'a Node,
@@ -41,7 +45,7 @@ pub struct Installation<'a> {
     api: String,
     pub token: String,
     pub gateway: IpAddr,
-    /// `ca.pem`, `cert.pem`, `key.pem`.
+    /// `ca.pem`, and the shared `cert.pem` and `key.pem`, which by default open no daemon.
     pub certificates: PathBuf,
     http: Client<HttpConnector, Full<Bytes>>,
     /// Of the example's base, in the local registry.
@@ -142,7 +146,14 @@ impl<'a> Installation<'a> {
         let request = hyper::Request::post(format!("{}{path}", self.api))
             .header("authorization", format!("Bearer {}", self.token))
             .body(Full::from(body.to_string()))?;
-        status_and_json(self.http.request(request).await?).await
+        let (status, answer) = status_and_json(self.http.request(request).await?).await?;
+        PAIRS.remember(&answer);
+        Ok((status, answer))
+    }
+
+    /// A folder with `ca.pem`, and the `cert.pem` and `key.pem` that the last route to this address calls for.
+    pub fn certificates_for(&self, address: &str) -> PathBuf {
+        PAIRS.folder(address, &self.certificates)
     }
 
     /// Routes a build. The daemon serves through the gateway when this returns, but its pod may not be ready yet.
@@ -170,7 +181,8 @@ impl<'a> Installation<'a> {
     pub async fn buildx(&self, route: &Route, image: &str) -> anyhow::Result<Build> {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
         let builder = format!("remote-{}", COUNT.fetch_add(1, Ordering::Relaxed));
-        let certificate = |file: &str| self.certificates.join(file).display().to_string();
+        let certificates = self.certificates_for(&route.endpoint);
+        let certificate = |file: &str| certificates.join(file).display().to_string();
         let options =
             format!("cacert={},cert={},key={}", certificate("ca.pem"), certificate("cert.pem"), certificate("key.pem"));
         let begun = Instant::now();
@@ -213,7 +225,9 @@ impl<'a> Installation<'a> {
 
     /// The same past the gateway, for which the daemon has another name.
     pub async fn hold_direct(&self, address: &str, name: &str) -> anyhow::Result<Running> {
-        self.held(address, Some(&format!("any.{BUILDS}.svc.cluster.local")), name).await
+        // A daemon that this farm has not routed to has the wildcard certificate.
+        let daemon = PAIRS.key(address).map_or_else(|| "any".to_owned(), |key| format!("buildkitd-{key}"));
+        self.held(address, Some(&format!("{daemon}.{BUILDS}.svc.cluster.local")), name).await
     }
 
     async fn held(&self, address: &str, server: Option<&str>, name: &str) -> anyhow::Result<Running> {
@@ -227,7 +241,7 @@ impl<'a> Installation<'a> {
         let mut build = self.node.tools().command("buildctl");
         build.arg("--addr").arg(address);
         for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
-            build.arg(flag).arg(self.certificates.join(file));
+            build.arg(flag).arg(self.certificates_for(address).join(file));
         }
         if let Some(server) = server {
             build.args(["--tlsservername", server]);
@@ -254,7 +268,10 @@ impl<'a> Installation<'a> {
         let address = SocketAddr::new(address.parse()?, 1234);
         // kube-proxy refuses until it has learned, up to a second after everybody else, that the pod is ready.
         eventually("somebody is behind the Service", async || Ok(TcpStream::connect(&address).await?)).await?;
-        Ok(format!("tcp://{address}"))
+        let address = format!("tcp://{address}");
+        let routed = if namespace == BUILDS { format!("tcp://{daemon}.{DOMAIN}:1234") } else { String::new() };
+        PAIRS.alias(&address, &routed);
+        Ok(address)
     }
 
     /// What the gateway's metrics say of one series, over its pods.

@@ -47,6 +47,7 @@ pub mod namespaces;
 pub mod network;
 pub mod node;
 mod nodes;
+mod pairs;
 mod part;
 pub mod pebble;
 pub mod pki;

@@ -88,6 +88,10 @@ impl Server {
         if env.is_empty() {
             command.arg("--auth-open");
         }
+        // Without an installation there is no CA to give each daemon its own certificates.
+        if !flags.iter().any(|flag| flag.starts_with("--data-path")) {
+            command.arg("--data-path=shared");
+        }
         if !flags.iter().any(|flag| flag.starts_with("--companion")) {
             command.arg("--companion-image=bko-install:test");
         }
@@ -135,7 +139,11 @@ impl Server {
 
     /// Reads a path and returns status and answer.
     pub async fn get(&self, path: &str) -> anyhow::Result<(u16, Value)> {
-        status_and_json(self.http.get(format!("http://{}{path}", self.api).parse()?).await?).await
+        let mut request = hyper::Request::get(format!("http://{}{path}", self.api));
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {token}"));
+        }
+        status_and_json(self.http.request(request.body(Full::default())?).await?).await
     }
 
     /// Routes a build and returns the answer.

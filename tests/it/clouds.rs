@@ -124,7 +124,10 @@ fn check_and_export_warn_of_a_risky_provider() {
         let folder = tempfile::tempdir().unwrap();
         let mut export = std::process::Command::new(crate::executable());
         export.args(["export", "--image=registry.example.com/bko-install:1", "--set", &set, "--dir"]);
-        let output = export.arg(folder.path().join("out")).output().unwrap();
+        let refused = export.arg(folder.path().join("out")).output().unwrap();
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(refused.status.code() == Some(2) && said.contains("oidc.repoAllowlist is empty"), "{said}");
+        let output = export.arg("--set=oidc.repoAllowlist=[gitlab.com/acme/*]").output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() && said.contains("oidc.providers[1]."), "{said}");
     }

@@ -73,7 +73,7 @@ fn the_switch_gives_what_the_profile_gives_and_records_only_itself() {
     let switched = resolved(&request("eks", &[ON])).unwrap();
     assert_eq!(switched.tree(), resolved(&request("eks,apps", &[])).unwrap().tree());
     assert_eq!(json!(switched.overrides()), json!({"apps.enabled": true}));
-    assert_eq!(source(&switched, "identity.dataPath"), "apps.enabled");
+    assert_eq!(source(&switched, "registries.ownAuthority"), "apps.enabled");
 }
 
 #[test]
@@ -120,20 +120,18 @@ fn an_installation_that_has_apps_keeps_its_values() {
 }
 
 #[test]
-fn a_farm_in_use_is_warned_when_the_switch_changes_its_clients() {
+fn a_farm_in_use_is_warned_when_the_switch_changes_its_daemons() {
     let warned = |before: &[&str], after: &[&str]| {
         let mut values = resolved(&request("default", after)).unwrap();
         values.warn_of_brought(&resolved(&request("default", before)).unwrap());
         values.warnings().iter().map(ToString::to_string).collect::<String>()
     };
-    let start = "apps.enabled: changes value \"identity.dataPath\" of this installation from";
-    assert!(warned(&[], &[ON]).contains(&format!("{start} \"shared\" to \"project\"")));
-    assert!(warned(&[ON], &[]).contains(&format!("{start} \"project\" to \"shared\"")));
+    let start = "apps.enabled: changes value \"daemon.priorityClassName\" of this installation from";
+    assert!(warned(&[], &[ON]).contains(&format!("{start} \"\" to \"bko-builds\"")));
+    assert!(warned(&[ON], &[]).contains(&format!("{start} \"bko-builds\" to \"\"")));
     assert_eq!(warned(&[ON], &[ON]), "");
-    let (own_path, lowered) = ("identity.dataPath=project", "\"daemon.priorityClassName\" of this installation from");
-    assert!(warned(&[], &[ON, own_path]).contains(&format!("{lowered} \"\" to \"bko-builds\"")));
-    assert_eq!(warned(&[], &[ON, own_path, "apps.builds.giveWay=false"]), "");
-    assert_eq!(warned(&[], &[ON, own_path, "daemon.priorityClassName=low"]), "");
+    assert_eq!(warned(&[], &[ON, "apps.builds.giveWay=false"]), "");
+    assert_eq!(warned(&[], &[ON, "daemon.priorityClassName=low"]), "");
 }
 
 #[test]

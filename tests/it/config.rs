@@ -5,7 +5,7 @@ use bko_engine::runtime::http::Bounds;
 use bko_farm::gateway::rules::Rules;
 use bko_farm::server::ServerArgs;
 use bko_farm_core::build::pod::CONFIG_ANNOTATION;
-use bko_farm_core::config::{FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERVER_CONFIG_MAP, declaration};
+use bko_farm_core::config::{DataPath, FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERVER_CONFIG_MAP, declaration};
 use bko_farm_core::install::daemon;
 use bko_farm_core::names::{BUILDS_NAMESPACE, DAEMON_PORT};
 use bko_farm_core::settings::Settings;
@@ -85,6 +85,7 @@ fn the_installer_writes_every_field() {
         "daemon.priorityClassName=low",
         "cache.keepFreePct=18",
         "s3.sharedKey=true",
+        "certs.mode=provided",
         "expiry.unusedFor=30d",
         "projects.securityProfile=userns",
         "insight.enabled=true",
@@ -279,6 +280,30 @@ fn a_cold_cache_that_expires_between_exports_is_refused() {
     };
     assert_eq!(said("s3.cacheExportInterval=23h"), None);
     assert!(said("s3.cacheExportInterval=24h").unwrap().contains("expire between two exports"));
+}
+
+#[test]
+fn projects_are_kept_apart_unless_the_user_says_otherwise() {
+    let of = |set: &[&str]| daemon::settings(&embedded("default", set).unwrap()).unwrap();
+    let plain = of(&[]);
+    assert!(plain.identity.data_path == DataPath::Project && plain.signs_daemons() && !plain.snapshots.seed_forks);
+    let managed = of(&["certs.mode=cert-manager"]);
+    assert_eq!(
+        (managed.identity.data_path, managed.identity.seed_secret.as_str()),
+        (DataPath::Project, "buildkit-operator-seed")
+    );
+    assert!(!managed.signs_daemons() && !of(&["certs.mode=provided"]).signs_daemons());
+    for set in ["auth.open=true", "identity.dataPath=shared"] {
+        assert_eq!(of(&[set]).identity.data_path, DataPath::Shared, "{set}");
+    }
+}
+
+#[test]
+fn a_forge_without_an_allowlist_starts_no_server() {
+    let github = "--oidc-providers=[{type: github}]";
+    let refused = flags(&[github]).route.config(FarmConfig::defaults());
+    assert!(matches!(refused, Err(bko_farm::route::ConfigError::NoAllowlist)), "{refused:?}");
+    flags(&[github, "--oidc-repo-allowlist=*"]).route.config(FarmConfig::defaults()).unwrap();
 }
 
 #[test]

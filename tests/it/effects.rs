@@ -317,7 +317,7 @@ fn whatever_flags_are_parsed_into_is_read_by_a_role() {
 }
 
 /// A verb that the server's Roles grant, and the code that needs it.
-const NEEDED: [(&str, &str, &str, &str); 50] = [
+const NEEDED: [(&str, &str, &str, &str); 51] = [
     ("buildprojects", "get", "farm/controller/writer.rs", "self.api.get_opt("),
     ("buildprojects", "list", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
     ("buildprojects", "watch", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
@@ -363,6 +363,7 @@ const NEEDED: [(&str, &str, &str, &str); 50] = [
     ("secrets", "get", "farm/server/certificates.rs", "api.get(secret)"),
     ("secrets", "list", "farm/server/certificates.rs", "Lookout::start("),
     ("secrets", "watch", "farm/server/certificates.rs", "Lookout::start("),
+    ("secrets", "create", "farm/controller/certificate.rs", "Patch::Apply(secret)"),
     ("secrets", "patch", "farm/server/renewal.rs", "ensure(&cluster"),
     ("events", "list", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),
     ("events", "watch", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),

@@ -431,7 +431,8 @@ fn where_others_make_everything_there_is_no_step() {
     let set = ["--set", "certs.mode=provided", "--set", "auth.generate=false"];
     let stderr = text(&export(dir.path(), &set).stderr);
     let yours = "you must create: buildkit-operator/buildkit-operator-token, buildkit-operator/buildkit-operator-internal, \
-                 buildkit-builds/buildkit-client-certs, buildkit-builds/buildkit-daemon-certs\n";
+                 buildkit-operator/buildkit-operator-seed, buildkit-builds/buildkit-client-certs, \
+                 buildkit-builds/buildkit-daemon-certs\n";
     assert!(stderr.contains(yours) && !stderr.contains("created in the cluster"), "{stderr}");
     let files = files(dir.path());
     assert!(files.keys().all(|name| !name.contains("bootstrap") && !name.contains("certificates")), "{files:?}");

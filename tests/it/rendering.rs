@@ -573,7 +573,7 @@ fn the_server_understands_every_argument() {
         std::fs::write(path, text).unwrap();
     };
     mount("auth/token", "t");
-    mount("oidc/oidc.yaml", "providers: [{type: github}]");
+    mount("oidc/oidc.yaml", "{providers: [{type: github}], repoAllowlist: [github.com/acme/*]}");
     let mounted = mounted.path().to_str().unwrap();
     for (profile, set) in sets {
         let objects = embedded(profile, set).unwrap().objects;

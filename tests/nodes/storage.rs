@@ -16,13 +16,16 @@ use serde_json::{Value, json};
 
 const REPO: &str = "github.com/acme/disks";
 
-const VALUES: [&str; 6] = [
+const VALUES: [&str; 8] = [
     "--set=cache.storageClass=disks",
     "--set=snapshots.class=disks",
     "--set=snapshots.everySeconds=1",
     "--set=snapshots.keep=2",
     "--set=daemon.scheduling.nodeSelector.pool=builds",
     "--set=daemon.volumeWaitSeconds=3600",
+    "--set=snapshots.seedForks=true",
+    // A clone is dialled without a route.
+    "--set=identity.dataPath=shared",
 ];
 
 pub(crate) async fn caches_are_copied_grow_and_outlive_their_nodes(nodes: Arc<Nodes>) -> Result<()> {

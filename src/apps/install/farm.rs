@@ -1,28 +1,20 @@
 //! What apps need of the farm's values. Pure.
 
 use bko_apps_core::config::{AUDIENCE, REGISTRY};
-use bko_core::profile::{Source, Values};
+use bko_core::profile::Values;
 use serde_json::{Value, json};
 
 use super::{is_on, private_images, relayed};
 
 /// The repositories that the farm knows apps as.
 const REPOSITORIES: &str = "apps/*";
-const DATA_PATH: &str = "identity.dataPath";
-const SEED: &str = "identity.seedSecret";
 const CLASS: &str = "daemon.priorityClassName";
 
 /// Nothing that is there already, so an installation that has its apps stays as it is.
 pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
     let list = |name: &str| values.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     let with = |name: &'static str, item: Value| (name, Value::from([list(name), vec![item]].concat()));
-    let is_unset = values.iter().any(|(name, entry)| name == DATA_PATH && entry.source == Source::Default);
-    let mut brought = Vec::from_iter(is_unset.then(|| (DATA_PATH, json!("project"))));
-    // Without the CA's key in the cluster, the certificates of projects need a seed of their own.
-    let has_external_key = values.get("certs.mode").is_some_and(|mode| mode != "self");
-    if has_external_key && values.get(SEED).is_some_and(|name| name == "") {
-        brought.push((SEED, json!("buildkit-operator-seed")));
-    }
+    let mut brought = Vec::new();
     brought.extend(providers(list("oidc.providers")).map(|all| ("oidc.providers", Value::from(all))));
     let allowed = list("oidc.repoAllowlist");
     if !allowed.is_empty() && !allowed.iter().any(|pattern| pattern == "*" || pattern == REPOSITORIES) {

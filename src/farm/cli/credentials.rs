@@ -41,7 +41,7 @@ pub struct CredentialsArgs {
     /// Leave out the shared token, for CI jobs that present their OIDC identity
     #[arg(long)]
     no_token: bool,
-    /// Leave out the shared client certificate and its key, for a farm with identity.dataPath=project
+    /// Leave out the shared client certificate and its key, which only a farm with identity.dataPath=shared needs
     #[arg(long)]
     no_client_cert: bool,
     #[command(flatten)]

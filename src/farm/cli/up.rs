@@ -8,6 +8,7 @@ mod view;
 use std::cmp::Reverse;
 use std::io::IsTerminal as _;
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -27,6 +28,7 @@ use crate::host::control::Info;
 use crate::host::farm::Farm;
 use crate::host::fetch::FetchError;
 use crate::host::incus::IncusError;
+use crate::host::layout::Layout;
 use crate::host::lock::LockError;
 use crate::host::up::{self, UpError};
 
@@ -195,7 +197,7 @@ fn greeting(info: &Info) -> String {
     let bearer = bearer.unwrap_or_default();
     let state = info.state_flag();
     let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let options = shell::quote(&options(info, None));
+    let options = shell::quote(&format!("cacert={}/ca.pem", certificates.display()));
     let elsewhere = info.domain.as_ref().map(|domain| {
         format!(
             "Other hosts can build here too, once *.{domain} resolves to this host. Give them the output of:\n  \
@@ -207,8 +209,10 @@ fn greeting(info: &Info) -> String {
         "The farm is up.\n  routing API    {api}{token}\n  certificates   {}\n  daemons        {buildkit}, \
              caches: {storage}\n\nBuild with it, in any checkout (docker buildx or buildctl does the work):\n  \
              bko-install build{state} .\n\nOr with any client: ask for the daemon of a repository,\n  {call}/route \
-             -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\nand build there:\n  docker \
-             buildx create --name shop --driver remote ENDPOINT \\\n    --driver-opt {options}\n  docker buildx \
+             -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\nsave the response's clientCert as \
+             cert.pem and its clientKey as key.pem (if it has none, copy\nthose among the certificates), and build \
+             there:\n  docker buildx create --name shop --driver remote ENDPOINT \\\n    --driver-opt \
+             {options},cert=\"$PWD/cert.pem\",key=\"$PWD/key.pem\"\n  docker buildx \
              build --builder shop .\nand report that the build has finished, with the values from the response (the \
              daemon stays up until then):\n  {call}/complete -d \
              '{{\"key\":\"KEY\",\"buildId\":\"BUILD_ID\"}}'{bearer}\n\n{elsewhere}`bko-install ps{state}` shows \
@@ -232,8 +236,8 @@ fn dashboard(info: &Info, is_logged: bool) -> String {
 }
 
 /// The TLS options of buildx for a daemon. `name` is the server name when the daemon is dialled by address.
-fn options(info: &Info, name: Option<&str>) -> String {
-    let certs = info.certificates.display();
+fn options(folder: &Path, name: Option<&str>) -> String {
+    let certs = folder.display();
     let name = name.map(|name| format!(",servername={name}")).unwrap_or_default();
     format!("cacert={certs}/ca.pem,cert={certs}/cert.pem,key={certs}/key.pem{name}")
 }
@@ -243,7 +247,8 @@ fn builder(info: &Info, project: &Summary) -> Option<String> {
     let mut endpoint = Endpoint::parse(&project.endpoint)?;
     // The name that other hosts use may not resolve on this host.
     endpoint.address = info.gateway;
-    let options = options(info, endpoint.server_name());
+    let folder = Layout::new(info.state.clone()).ok()?.daemon_client(&project.key);
+    let options = options(&folder, endpoint.server_name());
     let url = endpoint.url();
     let words =
         ["docker", "buildx", "create", "--name", &project.key, "--driver", "remote", "--driver-opt", &options, &url];
@@ -329,7 +334,7 @@ pub(super) mod tests {
         for want in [
             r"bko-install build --state-dir '/it'\''s here/bko' .",
             r#""Authorization: Bearer $(cat '/it'\''s here/token')""#,
-            r"--driver-opt 'cacert=/it'\''s here/client/ca.pem,cert=",
+            r"--driver-opt 'cacert=/it'\''s here/client/ca.pem',cert=",
             r"`bko-install ps --state-dir '/it'\''s here/bko'`",
         ] {
             assert!(text.contains(want), "{want} is not in\n{text}");

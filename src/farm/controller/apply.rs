@@ -71,6 +71,7 @@ impl Controller {
         if self.must_queue(valid, step).await? {
             return Ok(Some(Scaled::to(0)));
         }
+        Box::pin(self.keep_certificate(valid, step, observed.set.as_deref(), &stateful_set)).await?;
         let scaled = match step {
             Step::Create(creation) => return self.create_stateful_set(valid, stateful_set, creation).await.map(Some),
             Step::Reap => return self.reap(valid).await.map(|gone| (!gone).then_some(Scaled::to(0))),

@@ -135,11 +135,8 @@ impl Controller {
     /// Requests the discard of a project's clones and seeded forks. Returns whether it has to wait for any of them.
     pub(super) async fn discard_copies(&self, key: &ProjectKey) -> Result<bool, ReconcileError> {
         for copy in self.copies_of(key) {
-            if copies::is_discarded(&copy) && !discard::blocks_builds(&copy) {
-                match self.change_discard(&copy.name_any(), Change::Request(DiscardScope::Project)).await {
-                    Ok(_) | Err(WriteError::Gone) => {}
-                    Err(error) => return Err(error.into()),
-                }
+            if copies::is_discarded(&copy) {
+                self.discard_copy(&copy).await?;
             }
         }
         let now = self.settings.clock.now();
@@ -147,6 +144,17 @@ impl Controller {
             let claim = copy.spec.key.parse::<ProjectKey>().ok().and_then(|key| self.view.claim(&key));
             copies::is_awaited(copy, claim.is_some_and(|claim| volume::is_bound(&claim)), &self.settings, now)
         }))
+    }
+
+    /// Requests that a fork or a clone takes no new builds, and is deleted after its running ones.
+    pub(super) async fn discard_copy(&self, copy: &BuildProject) -> Result<(), ReconcileError> {
+        if discard::blocks_builds(copy) {
+            return Ok(());
+        }
+        match self.change_discard(&copy.name_any(), Change::Request(DiscardScope::Project)).await {
+            Ok(_) | Err(WriteError::Gone) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn commit_discard(&self, name: &str, request: &Discard) -> Result<State, ReconcileError> {

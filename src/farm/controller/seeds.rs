@@ -9,6 +9,7 @@ use std::time::Duration;
 use bko_core::certificate::LiveSecret;
 use bko_core::certificate::derived::{ClientPair, Seed};
 use bko_farm_core::build::trust;
+use bko_farm_core::certificates::AUTHORITY_SECRET;
 use bko_farm_core::config::DataPath;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::ProvisionError;
@@ -21,9 +22,6 @@ use tokio::time::{sleep, timeout};
 
 use super::caches::Caches;
 use super::requests::describe;
-
-/// The Secret of the farm's authority.
-const AUTHORITY: &str = "buildkit-operator-ca";
 
 /// How often the Secret is looked at, and how long a read may take.
 const EVERY: Duration = Duration::from_secs(5);
@@ -39,13 +37,19 @@ pub struct Seeds {
 impl Seeds {
     /// Says where the seeds are. Reads nothing.
     pub fn locate(&self, client: &Client, namespace: &str, settings: &Settings) {
-        let name = Some(settings.identity.seed_secret.as_str()).filter(|name| !name.is_empty()).unwrap_or(AUTHORITY);
+        let name =
+            Some(settings.identity.seed_secret.as_str()).filter(|name| !name.is_empty()).unwrap_or(AUTHORITY_SECRET);
         self.source.get_or_init(|| (Mutex::new(Api::namespaced(client.clone(), namespace)), name.to_owned()));
     }
 
     /// Empty until the first read. A failed read leaves them as they are.
     pub fn known(&self) -> Arc<[Seed]> {
         self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The Secrets of the operator namespace, once the seeds are located.
+    pub(super) async fn secrets(&self) -> Option<Api<Secret>> {
+        Some(self.source.get()?.0.lock().await.clone())
     }
 
     async fn read(&self) -> Result<(), String> {

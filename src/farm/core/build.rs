@@ -134,7 +134,8 @@ pub fn template_hash(template: &PodTemplateSpec) -> String {
     hex::encode(&Sha256::digest(json)[..8])
 }
 
-fn metadata(project: &Valid<'_>, settings: &Settings) -> ObjectMeta {
+/// The metadata of a daemon's objects, which are deleted with its project.
+pub fn metadata(project: &Valid<'_>, settings: &Settings) -> ObjectMeta {
     let owner = project.project.controller_owner_ref(&());
     ObjectMeta {
         name: Some(project.key.daemon()),

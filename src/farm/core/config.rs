@@ -108,7 +108,7 @@ groups! {
         #[serde(with = "duration")]
         grace: Duration,
     }
-    Certs { daemon_secret_name: String, layout: CertsLayout }
+    Certs { mode: CertsMode, daemon_secret_name: String, layout: CertsLayout }
     Proxy { http: String, https: String, no_proxy: Vec<String> }
     Mirror { enabled: bool, registry: String }
     InsightConfig { enabled: bool }
@@ -189,6 +189,20 @@ pub enum SweepMode {
     Copies,
     /// Delete orphaned caches.
     Delete,
+}
+
+/// Who issues the farm's certificates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum CertsMode {
+    /// The installer and the server, with the CA's key in the cluster.
+    #[serde(rename = "self")]
+    #[value(name = "self")]
+    Own,
+    /// cert-manager.
+    CertManager,
+    /// The user.
+    Provided,
 }
 
 /// How the Secret of the daemons' certificate names its keys.

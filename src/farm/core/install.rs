@@ -7,6 +7,7 @@ mod admission;
 pub mod caches;
 pub mod check;
 pub mod daemon;
+mod data_path;
 pub mod dns;
 mod helm_values;
 mod nodes;
@@ -38,7 +39,7 @@ pub const FAMILY: Family = Family {
     warnings: providers::warnings,
     requirements: preflight::requirements,
     check: preflight::check,
-    brings: |_| Vec::new(),
+    brings: data_path::brings,
     images: daemon::images,
     derivations: &[storage::KEEP_FREE, addresses::NODE_NETWORKS],
     kubernetes: None,
@@ -58,7 +59,7 @@ pub const FAMILY: Family = Family {
         lease: LEASE,
         leaders: "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildd",
         values: helm_values::map,
-        open: |values| (values.get("auth.open") == Some(&Value::Bool(true))).then_some(helm_values::OPEN),
+        open: helm_values::warning,
     }),
     controller: None,
     data_finalizer: None,
@@ -67,6 +68,7 @@ pub const FAMILY: Family = Family {
 fn validate(rendered: &Rendered) -> Result<(), Faults> {
     let mut faults = server_config::check(rendered).err().map_or_else(Vec::new, |faults| faults.0);
     faults.extend(rendered.objects.iter().flat_map(resources::faults));
+    faults.extend(providers::export_fault(rendered));
     if faults.is_empty() { Ok(()) } else { Err(Faults(faults)) }
 }
 

@@ -32,6 +32,7 @@ pub mod bundle;
 pub mod cache_folder;
 pub mod cached;
 pub mod callers;
+pub mod certificates;
 pub mod clones;
 pub mod cold_cache;
 pub mod config;

@@ -8,7 +8,7 @@ use bko_base::clock::Clock;
 
 use crate::api::SecurityProfile;
 pub use crate::config::CacheKind;
-use crate::config::{AutoGrow, CertsLayout, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
+use crate::config::{AutoGrow, CertsLayout, CertsMode, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
 use crate::defaults::ProjectDefaults;
 use crate::expiry::policy::Policy;
 use crate::scheduling::Scheduling;
@@ -65,6 +65,8 @@ pub struct Settings {
     pub certs_secret: String,
     /// Whether it has cert-manager's keys instead: `ca.crt`, `tls.crt`, `tls.key`.
     pub cert_manager_certs: bool,
+    /// Whether the server has the key of the farm's CA.
+    pub has_authority: bool,
     /// Which clients the daemons accept.
     pub identity: Identity,
     /// StorageClass stamped on new projects; the cluster's default when absent.
@@ -158,6 +160,7 @@ impl From<&FarmConfig> for Settings {
             own_registries: config.registries.own_authority.clone(),
             certs_secret: certs.daemon_secret_name.clone(),
             cert_manager_certs: certs.layout == CertsLayout::Tls,
+            has_authority: certs.mode == CertsMode::Own,
             identity: config.identity.clone(),
             storage_class: some(&cache.storage_class),
             cache_kind: cache.kind,

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bko_base::names::domain_or_nothing;
-use bko_farm_core::config::{FarmConfig, description};
+use bko_farm_core::config::{DataPath, FarmConfig, description};
 use bko_farm_core::names::DAEMON_PORT;
 use bko_farm_core::settings::{HOST_MIN_UPTIME_SECONDS, Settings};
 use bko_runtime::listen::ListenAddress;
@@ -42,6 +42,9 @@ pub struct UpArgs {
     /// also accept clients signed by its ca.pem
     #[arg(long, value_name = "DIR")]
     pub daemon_certs: Option<PathBuf>,
+    /// Client certificates that a daemon accepts [default: project; with --auth-open or --daemon-certs, shared]
+    #[arg(long, value_enum, value_name = "KIND")]
+    pub data_path: Option<DataPath>,
     /// Loopback address of the routing API, without TLS, in addition to its socket in the state folder; other hosts use
     /// `https://api.<domain>`. The default is skipped if its port is in use, or if builds could reach it [default:
     /// 127.0.0.1:8080]
@@ -143,6 +146,10 @@ pub struct DaemonArgs {
     /// Let untrusted builds run beside others, with only process isolation between them
     #[arg(long)]
     pub allow_unisolated_forks: bool,
+    /// Whether a fork starts from a copy of its project's cache, which lets untrusted builds read that cache's layers
+    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set,
+          default_value_t = FarmConfig::defaults().snapshots.seed_forks)]
+    pub seed_forks: bool,
     /// Environment variable to pass to daemons in addition to PATH, HOME, proxies and the like; may be repeated. Build
     /// steps do not see it
     #[arg(long, value_name = "NAME", value_parser = environment::name)]
@@ -222,10 +229,19 @@ impl UpArgs {
         Some(self.domain.clone()).filter(|domain| !domain.is_empty())
     }
 
+    /// Which client certificates daemons accept.
+    pub fn data_path(&self) -> DataPath {
+        let unnamed = if self.daemon_certs.is_some() { DataPath::Shared } else { self.route.default_data_path() };
+        self.data_path.unwrap_or(unnamed)
+    }
+
     /// The farm's settings, given the port that clients dial.
     pub fn settings(&self, port: u16) -> Settings {
         let seconds = |n: u32| Duration::from_secs(n.into());
         let LifeArgs { idle_seconds, fork_idle_seconds, .. } = self.life;
+        let mut defaults = Settings::default();
+        defaults.identity.data_path = self.data_path();
+        defaults.snapshots.seed_forks = self.daemons.seed_forks;
         Settings {
             namespace: "local".to_owned(),
             keeps_history: true,
@@ -244,7 +260,7 @@ impl UpArgs {
             host_fanout: self.life.fanout,
             max_projects_per_repository: self.life.max_projects_per_repository.into(),
             gateway: self.domain().map(|domain| (domain, port)),
-            ..self.route.settings(Settings::default())
+            ..self.route.settings(defaults)
         }
     }
 }

@@ -1,11 +1,11 @@
-//! The farm's certificates in the state folder: an authority, the clients'
+//! The farm's certificates in the state folder: an authority, the shared client
 //! certificate, and one for each daemon. What to make, and when to renew, is
 //! decided by [`bko_core::certificate`], as in a cluster.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes certificates")]
 
+mod clients;
 mod provided;
 
-use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr};
@@ -13,14 +13,16 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bko_base::object::Runlevel;
+use bko_core::certificate::derived::DeriveError;
 use bko_core::certificate::issue::{IssueError, LiveSecrets, materialise};
-use bko_core::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret, Role, SecretData, Usage};
+use bko_core::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret, SecretData, Usage};
+use bko_farm_core::certificates::{authority, leaf};
 use bko_farm_core::key::ProjectKey;
 use jiff::Timestamp;
 
 use super::files;
 use super::layout::Layout;
+pub(super) use clients::{CLIENTS, accepted_folder};
 
 /// Why certificates cannot be read or made.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +51,9 @@ pub enum CertificatesError {
     /// A certificate cannot be made.
     #[error(transparent)]
     Issue(#[from] IssueError),
+    /// The CA of a daemon's clients, or a certificate of it, cannot be made.
+    #[error(transparent)]
+    Derive(#[from] DeriveError),
 }
 
 impl CertificatesError {
@@ -190,37 +195,8 @@ impl Certificates {
     }
 }
 
-fn authority() -> CertificateSpec {
-    CertificateSpec {
-        role: Role::Authority,
-        lifetime: 3650 * DAY,
-        renew_before: 400 * DAY,
-        ..leaf("ca", "buildkit-operator CA", Usage::ServerAuth, vec![])
-    }
-}
-
 fn client() -> CertificateSpec {
     leaf("client", "client", Usage::ClientAuth, vec!["client".to_owned()])
-}
-
-fn leaf(name: &str, common_name: &str, usage: Usage, dns_names: Vec<String>) -> CertificateSpec {
-    CertificateSpec {
-        name: name.to_owned(),
-        component: "certificates".to_owned(),
-        runlevel: Runlevel::ALL[1],
-        namespace: "certs".to_owned(),
-        secret: name.to_owned(),
-        labels: BTreeMap::new(),
-        common_name: common_name.to_owned(),
-        role: Role::Leaf { issuer: "ca".to_owned(), usages: vec![usage] },
-        dns_names,
-        ip_addresses: vec![],
-        uris: vec![],
-        optional: false,
-        lifetime: 365 * DAY,
-        renew_before: 30 * DAY,
-        source: "up".to_owned(),
-    }
 }
 
 const FILES: [&str; 4] = ["ca.pem", "ca-key.pem", "cert.pem", "key.pem"];

@@ -107,7 +107,7 @@ impl Common {
         let mut table: Table = buildkitd_toml(&self.base, self.room(cache_gi)).parse().unwrap_or_default();
         let text = |path: &Path| Value::String(path.display().to_string());
         let certificates = self.layout.daemon(key).join("certs");
-        let tls = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
+        let tls = [("ca", crate::certificates::CLIENTS), ("cert", "cert.pem"), ("key", "key.pem")];
         let tls: Table =
             tls.into_iter().map(|(name, file)| (name.to_owned(), text(&certificates.join(file)))).collect();
         let socket = format!("unix://{}", self.layout.socket(key).display());
@@ -234,7 +234,7 @@ mod tests {
         uid = 5
 
         [grpc.tls]
-        ca = "/var/lib/bko/daemons/p1/certs/ca.pem"
+        ca = "/var/lib/bko/daemons/p1/certs/clients.pem"
         cert = "/var/lib/bko/daemons/p1/certs/cert.pem"
         key = "/var/lib/bko/daemons/p1/certs/key.pem"
 

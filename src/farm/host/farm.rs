@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bko_base::arch::Arch;
+use bko_core::certificate::derived::ClientPair;
 use bko_farm_core::api::{BuildProjectSpec, S3CachePolicy, SecurityProfile, Tier};
 use bko_farm_core::clones::{self, Load};
 use bko_farm_core::cold_cache::scope::BucketKey;
@@ -277,6 +278,11 @@ impl Provisioner for Farm {
 
     fn endpoint(&self, key: &ProjectKey) -> String {
         self.core.endpoint(key)
+    }
+
+    async fn client_pair(&self, key: &ProjectKey) -> Result<Option<ClientPair>, ProvisionError> {
+        let pair = self.core.certificates.pair(key, self.core.settings.identity.certificate_lifetime);
+        pair.map_err(|error| ProvisionError::Refused(crate::chain(&error)))
     }
 
     async fn cold_cache(&self, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {

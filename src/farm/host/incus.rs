@@ -170,7 +170,7 @@ impl Incus {
         let full =
             || IncusError::lacks(format!("{} has no free address", bridge.subnet), "set a larger --incus-subnet");
         let address = SocketAddrV4::new(free.ok_or_else(full)?, template.port);
-        let (server_name, certificates) = (start.server_name.clone(), self.layout.certificate("client"));
+        let (server_name, certificates) = (start.server_name.clone(), self.layout.daemon_client(start.key));
         daemons.insert(start.key.to_owned(), Remote { address, server_name, pid: None, certificates });
         Ok(address)
     }

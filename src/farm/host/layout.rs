@@ -107,6 +107,11 @@ impl Layout {
         self.root().join("sessions.json")
     }
 
+    /// The client certificate that opens one daemon.
+    pub fn daemon_client(&self, key: &str) -> PathBuf {
+        self.daemon(key).join("client")
+    }
+
     /// A certificate by its name.
     pub fn certificate(&self, name: &str) -> PathBuf {
         self.root.join("certs").join(name)

@@ -105,6 +105,17 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
     warn_of_small_disk(&core, &args);
     resize(&core).await;
     let found = recover(&core).await?;
+    // The builders that the greeting prints need these before their daemons start.
+    for key in core
+        .index
+        .all()
+        .iter()
+        .filter_map(|record| record.project.spec.key.parse::<bko_farm_core::key::ProjectKey>().ok())
+    {
+        if let Err(error) = core.certificates.own_client(&key) {
+            tracing::warn!(project.key = key.as_str(), error = crate::chain(&error), "no client certificate");
+        }
+    }
     let info = Info {
         pid: std::process::id(),
         state: layout.root().to_owned(),

@@ -80,9 +80,17 @@ pub struct RouteArgs {
 pub enum ConfigError {
     /// An open API would issue client certificates.
     #[error(
-        "identity.dataPath project with --auth-open would issue client certificates to anybody: remove --auth-open"
+        "identity.dataPath project with --auth-open would issue client certificates to anybody: remove --auth-open, \
+         or pass --data-path=shared"
     )]
     OpenIssuer,
+    /// Identity providers would admit nobody.
+    #[error(
+        "repoAllowlist is empty, so no CI job of the identity providers could build: list your repositories in the \
+         file of --oidc-config, or with --oidc-repo-allowlist 'github.com/acme/*'; the pattern * admits every \
+         repository of a provider, including those of strangers"
+    )]
+    NoAllowlist,
     /// Nobody may call, or anybody despite identities.
     #[error(transparent)]
     Auth(AuthError),
@@ -122,7 +130,9 @@ impl TryFrom<RouteArgs> for Config {
 
     /// The flags on top of the default configuration, for a farm without a cluster.
     fn try_from(args: RouteArgs) -> Result<Self, Self::Error> {
-        let config = args.config(FarmConfig::defaults())?;
+        let mut farm = FarmConfig::defaults().clone();
+        farm.identity.data_path = args.default_data_path();
+        let config = args.config(&farm)?;
         if config.auth.issuers.as_ref().is_some_and(Issuers::needs_cluster) {
             Err(ConfigError::NoCluster)
         } else {
@@ -132,6 +142,12 @@ impl TryFrom<RouteArgs> for Config {
 }
 
 impl RouteArgs {
+    /// The data path of a farm that is configured by flags alone, and names none. An open API would give every
+    /// daemon's certificate to anybody, so there the shared certificate is all that keeps strangers out.
+    pub fn default_data_path(&self) -> DataPath {
+        if self.auth_open == Some(true) { DataPath::Shared } else { FarmConfig::defaults().identity.data_path }
+    }
+
     /// Puts the flags that concern daemons on top of the farm's settings.
     pub fn settings(&self, farm: Settings) -> Settings {
         Settings { max_cold_starts: self.max_cold_starts.unwrap_or(farm.max_cold_starts), ..farm }
@@ -173,6 +189,9 @@ fn auth(args: RouteArgs, farm: &FarmConfig) -> Result<Auth, ConfigError> {
         return Err(ConfigError::OpenIssuer);
     }
     let providers = config::Config::read(sources(args, farm)?).map_err(ConfigError::Oidc)?;
+    if providers.as_ref().is_some_and(config::Config::lacks_allowlist) {
+        return Err(ConfigError::NoAllowlist);
+    }
     let issuers = providers.map(|providers| Issuers::new(providers, ca_file.as_deref(), Timing::default()));
     let issuers = issuers.transpose().map_err(ConfigError::Roots)?;
     Auth { token, token_dir, admin_token, issuers, open }.checked().map_err(ConfigError::Auth)

@@ -10,7 +10,7 @@ use bko_base::names::{dns_label, domain_or_nothing};
 use bko_base::value::syntax::is_quantity;
 use bko_farm_core::api::SecurityProfile;
 use bko_farm_core::cold_cache;
-use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, SweepMode, help};
+use bko_farm_core::config::{CacheKind, CertsLayout, CertsMode, DataPath, FarmConfig, SweepMode, help};
 use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
 use bko_farm_core::expiry;
 use bko_farm_core::identity::authorities;
@@ -111,8 +111,11 @@ pub struct FarmArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           action = clap::ArgAction::Set)]
     pub cert_manager_certs: Option<bool>,
+    #[arg(long, value_enum, value_name = "MODE", help = help("certs.mode"))]
+    certs_mode: Option<CertsMode>,
+    /// Overrides `identity.dataPath`.
     #[arg(long, value_enum, value_name = "KIND", help = help("identity.dataPath"))]
-    data_path: Option<DataPath>,
+    pub data_path: Option<DataPath>,
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration,
           help = help("identity.certificateLifetime"))]
     client_certificate_lifetime: Option<Duration>,
@@ -330,6 +333,7 @@ impl FarmArgs {
         set(&mut config.mirror.enabled, &self.mirror);
         set(&mut config.mirror.registry, &self.mirror_registry);
         set(&mut config.registries.own_authority, &self.registry_own_authority);
+        set(&mut config.certs.mode, &self.certs_mode);
         set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
         set(&mut config.identity.data_path, &self.data_path);
         set(&mut config.identity.certificate_lifetime, &self.client_certificate_lifetime);

@@ -187,7 +187,7 @@ pub(crate) async fn a_wrong_input_is_named_before_the_farm_is_asked(machine: Arc
     let good = job.inputs.clone();
     for (name, value, part) in [
         ("url", "", "the input \"url\" is empty"),
-        ("key", "", "BUILDKIT_OPERATOR_KEY is not set"),
+        ("cert", good["ca"].as_str(), "BUILDKIT_OPERATOR_KEY is not set"),
         ("push", "yes", "the input \"push\" is \"yes\""),
         ("executable", "/no/such/file", "cannot be run"),
         ("secrets", "pem=-----BEGIN\nhunter2\n", "entry 2 of the input \"secrets\" is not a name"),

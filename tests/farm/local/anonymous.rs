@@ -178,10 +178,12 @@ async fn crowds_of(machine: &Machine, count: usize) -> anyhow::Result<()> {
 
     // Only a farm with a domain serves the API over TLS, behind its gateway.
     let farm = Farm::up(&machine.tools, Who::Root, &["--domain=builds.example.test"]).await?;
-    let daemon = format!("buildkitd-{}.builds.example.test", farm.route(REPO)?.key);
+    let (routed, address) = (farm.route(REPO)?, format!("tcp://127.0.0.1:{}", farm.ports.gateway));
+    let daemon = format!("buildkitd-{}.builds.example.test", routed.key);
+    farm.reach_at(&address, &routed);
     let crowds = [("whole hellos at the TLS API", local(farm.ports.gateway), api_hello.as_slice(), SERVER)];
     let build = |name: &str, step: &str| {
-        let unnamed = farm.buildctl_step(&format!("tcp://127.0.0.1:{}", farm.ports.gateway), name, step)?;
+        let unnamed = farm.buildctl_step(&address, name, step)?;
         let mut named = std::process::Command::new(unnamed.get_program());
         named.env_clear().env("HOME", "/tmp").args(["--tlsservername", &daemon]).args(unnamed.get_args());
         Ok(named)

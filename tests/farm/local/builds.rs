@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::ensure;
-use bko_testkit::host::{Farm, Who, cached, printed};
+use bko_testkit::host::{Farm, Routed, Who, cached, printed};
 use serde_json::json;
 
 use crate::Machine;
@@ -19,6 +19,7 @@ async fn main_job(machine: &Machine, who: Who) -> anyhow::Result<()> {
     let first = farm.build(&routed.endpoint, "main").await?;
     let second = farm.buildx(&routed.endpoint, "main").await?;
     ensure!(!cached(&first) && cached(&second), "first:\n{first}\nsecond:\n{second}");
+    only_its_own_certificate_opens_a_daemon(&farm, &routed)?;
     farm.complete(&routed)?;
     let again = farm.route(REPO)?;
     ensure!(again.endpoint == routed.endpoint);
@@ -42,6 +43,21 @@ async fn main_job(machine: &Machine, who: Who) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn only_its_own_certificate_opens_a_daemon(farm: &Farm, shop: &Routed) -> anyhow::Result<()> {
+    let blog = farm.route("github.com/acme/blog")?;
+    let [own, others] = [shop, &blog].map(|routed| farm.certificates_for(&routed.endpoint));
+    for (folder, opens) in [(own, true), (others, false), (farm.state.join("certs/client"), false)] {
+        // In TLS 1.2 the daemon's verdict on the client is part of the handshake.
+        let mut dial = std::process::Command::new("openssl");
+        dial.args(["s_client", "-tls1_2", "-brief", "-alpn", "h2", "-cert", "cert.pem", "-key", "key.pem"]);
+        dial.args(["-connect", shop.endpoint.trim_start_matches("tcp://")]).current_dir(&folder);
+        let said = String::from_utf8(dial.output()?.stderr)?;
+        let verdict = if opens { "CONNECTION ESTABLISHED" } else { "unknown ca" };
+        ensure!(said.contains(verdict), "{}: {said}", folder.display());
+    }
+    farm.complete(&blog)
+}
+
 pub(crate) async fn a_stock_client_builds_without_dns_and_the_second_time_from_the_cache(
     machine: Arc<Machine>,
 ) -> anyhow::Result<()> {
@@ -59,6 +75,7 @@ pub(crate) async fn names_below_a_domain_lead_there_too(machine: Arc<Machine>) -
     ensure!(routed.endpoint == format!("tcp://{name}:{}", farm.ports.gateway), "{}", routed.endpoint);
     let by_address = format!("tcp://127.0.0.1:{}", farm.ports.gateway);
     // As if the name led to this host.
+    farm.reach_at(&by_address, &routed);
     let mut command = farm.buildctl(&by_address, "named", 0.1)?;
     let arguments: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
     let program = command.get_program().to_owned();
@@ -95,8 +112,8 @@ pub(crate) async fn untrusted_builds_are_refused_unless_they_are_allowed(machine
     ensure!(status == 403 && said.contains("this host builds"), "{status} {said}");
     drop(farm);
 
-    // A fork begins with what its project has built, and leaves it as it is.
-    let flags = ["--allow-unisolated-forks", "--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
+    // A seeded fork begins with what its project has built, and leaves it as it is.
+    let flags = ["--allow-unisolated-forks", "--seed-forks=true", "--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
     let mut farm = Farm::up(&machine.tools, Who::Root, &flags).await?;
     let routed = farm.route(REPO)?;
     farm.build(&routed.endpoint, "fork").await?;
@@ -113,8 +130,15 @@ pub(crate) async fn untrusted_builds_are_refused_unless_they_are_allowed(machine
     ensure!(!cached(&apart), "the fork wrote to the cache of its project:\n{apart}");
     farm.complete(&again)?;
 
-    // An `up` that was not told to starts no fork that is still wanted.
+    // By default a fork has nothing of its project, even if it was seeded before.
+    farm.stop().await?;
+    farm.set_flags(&["--allow-unisolated-forks"]);
+    farm.start().await?;
     let fork = farm.route_as(REPO, true)?;
+    let empty = farm.build(&fork.endpoint, "fork").await?;
+    ensure!(!cached(&empty), "the fork has the cache of its project:\n{empty}");
+
+    // An `up` that was not told to starts no fork that is still wanted.
     farm.complete(&fork)?;
     farm.stop().await?;
     farm.set_flags(&[]);

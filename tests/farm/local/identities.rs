@@ -118,7 +118,7 @@ fn pull(number: u32) -> Value {
     json!({"ref": format!("refs/pull/{number}/merge"), "event_name": "pull_request"})
 }
 
-/// A build by somebody who has the clients' certificate and an address, whose
+/// A build by somebody who has a route's certificate and address, whose
 /// step has the cache that a compiler would have.
 fn step(farm: &Farm, endpoint: &str, name: &str, script: &str) -> anyhow::Result<String> {
     let mut command = farm.buildctl(endpoint, name, 0.1)?;
@@ -148,7 +148,10 @@ pub(crate) async fn a_pull_request_finds_no_way_into_the_cache_of_main(machine: 
     jobs.begin(&FORKS).await?;
     let (status, prewarmed) = jobs.ask(&pull(7), "/prewarm", "")?;
     ensure!(status == 202 && text(&prewarmed, "key")? == "fork7-p41bd34a2227aca39", "{status} {prewarmed}");
-    step(&jobs.farm, text(&prewarmed, "endpoint")?, "evil", "echo evil > /c/lib.a")?;
+    // Only a route brings a certificate.
+    let (status, fork) = jobs.ask(&pull(7), "/route", "")?;
+    ensure!(status == 200 && fork["endpoint"] == prewarmed["endpoint"], "{status} {}", fork["endpoint"]);
+    step(&jobs.farm, text(&fork, "endpoint")?, "evil", "echo evil > /c/lib.a")?;
     let found = "if [ -e /c/lib.a ]; then echo found-$((40+2)); else echo none-$((40+2)); fi";
     let (status, routed) = jobs.ask(&json!({}), "/route", "")?;
     ensure!(status == 200, "{status} {routed}");

@@ -72,7 +72,7 @@ impl Bench {
         fs::write(folder.join("Dockerfile"), DOCKERFILE)?;
         let bench = Self { routed: farm.route(REPO)?, farm, folder, buildx, builds: 0, ended: BTreeMap::new() };
         if buildx {
-            let certs = bench.farm.state.join("certs/client");
+            let certs = bench.farm.certificates_for(&bench.routed.endpoint);
             let options = format!("--driver-opt=cacert={0}/ca.pem,cert={0}/cert.pem,key={0}/key.pem", certs.display());
             let create = ["create", "--name=b", "--driver=remote", &options, &bench.routed.endpoint];
             printed(bench.buildx().args(create).output().await?)?;

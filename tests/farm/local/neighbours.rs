@@ -245,7 +245,8 @@ pub(crate) async fn a_fork_sees_no_cache_mount_and_no_history_of_its_project(
         )
     };
     for who in [Who::Root, Who::Ordinary] {
-        let flags = ["--allow-unisolated-forks", "--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
+        let flags =
+            ["--allow-unisolated-forks", "--seed-forks=true", "--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
         let mut farm = Farm::up(&machine.tools, who, &flags).await?;
         let own = farm.route(REPO)?;
         let name = format!("mounts-{who:?}").to_lowercase();

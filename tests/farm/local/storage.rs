@@ -37,6 +37,7 @@ pub(crate) async fn every_file_system_keeps_and_copies_caches(machine: Arc<Machi
         let folder = mount(name, &make, 600 << 20)?;
         let flags = [
             "--allow-unisolated-forks",
+            "--seed-forks=true",
             "--idle-seconds=1",
             "--adaptive-idle-max-seconds=0",
             "--snapshot-every-seconds=1",

@@ -16,8 +16,9 @@ use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
 
-const FLAGS: [&str; 5] = [
+const FLAGS: [&str; 6] = [
     "--allow-unisolated-forks",
+    "--seed-forks=true",
     "--snapshot-every-seconds=1",
     "--keep-snapshots=2",
     "--cache-volume-gi=1",

@@ -101,7 +101,7 @@ async fn install<'a>(node: &'a Node, s3: &S3) -> anyhow::Result<Installation<'a>
 /// Builds on a base image of Docker Hub, which the node cannot reach, and exports with the daemon's credentials.
 async fn build(farm: &Installation<'_>, route: &Route, s3: &S3) -> anyhow::Result<String> {
     let mut build = farm.node.tools().command("buildctl");
-    build.arg("--addr").arg(&route.endpoint).arg("--tlsdir").arg(&farm.certificates);
+    build.arg("--addr").arg(&route.endpoint).arg("--tlsdir").arg(farm.certificates_for(&route.endpoint));
     build.args(["build", "--progress=plain", "--frontend=dockerfile.v0", "--opt=build-arg:BASE=busybox:1"]);
     build.args(["--local=context=examples/hello", "--local=dockerfile=examples/hello"]);
     let place = format!("region=us-east-1,bucket={BUCKET},endpoint_url=http://{},use_path_style=true", s3.address);

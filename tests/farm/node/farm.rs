@@ -1,14 +1,16 @@
 //! The main job on a real node: installed by itself, routed, built, warm.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use anyhow::{Context, ensure};
+use bko_core::certificate::{LiveCertificate, LiveSecret};
 use bko_farm_core::api::BuildProject;
-use bko_testkit::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
+use bko_testkit::installation::{BUILDS, DOMAIN, FLAGS, Installation, OPERATOR, Route, bko};
 use bko_testkit::{eventually, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, Secret};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
@@ -28,6 +30,7 @@ pub(crate) async fn the_main_job(farm: &Installation<'_>) -> anyhow::Result<()> 
     the_status_tells_what_the_cache_saved(farm, &route).await?;
     a_fork_has_its_own(farm, &route).await?;
     spellings_share_a_daemon_and_targets_do_not(farm, &route).await?;
+    another_repository_is_refused(farm, &route).await?;
     let fork = format!("fork{}", route.key);
     idle_goes_to_zero_and_comes_back_warm(farm, route).await?;
     the_fork_is_reaped(farm, &fork).await
@@ -128,6 +131,37 @@ async fn spellings_share_a_daemon_and_targets_do_not(farm: &Installation<'_>, ro
     let target = farm.route(&json!({"repo": REPO, "arch": "amd64", "target": "tests"})).await?;
     ensure!(target.endpoint != route.endpoint, "{}", target.endpoint);
     farm.complete(&target).await
+}
+
+/// Neither another repository's certificate nor the shared one starts a build, and a daemon can pose as nobody else.
+async fn another_repository_is_refused(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {
+    let other = farm.route(&project("github.com/acme/neighbour")).await?;
+    let build = async |endpoint: &str, certificates: &Path| {
+        let mut build = farm.node.tools().command("buildctl");
+        build.args(["--addr", endpoint, "--tlsdir"]).arg(certificates).args(["build", "--frontend=dockerfile.v0"]);
+        build.args(["--local=context=examples/hello", "--local=dockerfile=examples/hello"]);
+        build.arg(format!("--opt=build-arg:BASE={}", farm.base()));
+        process::combined_output(build).await
+    };
+    let others = farm.certificates_for(&other.endpoint);
+    build(&other.endpoint, &others).await.context("its own daemon")?;
+    for certificates in [&others, &farm.certificates] {
+        let built = build(&route.endpoint, certificates).await;
+        ensure!(built.is_err(), "{} opens the daemon of {REPO}: {built:?}", certificates.display());
+    }
+    farm.complete(&other).await?;
+
+    let daemon = format!("buildkitd-{}", route.key);
+    let pod = Api::<Pod>::namespaced(farm.node.client(), BUILDS).get(&format!("{daemon}-0")).await?;
+    let volumes = pod.spec.and_then(|spec| spec.volumes).unwrap_or_default();
+    let mounted: Vec<_> = volumes.into_iter().filter_map(|volume| volume.secret?.secret_name).collect();
+    ensure!(mounted == [format!("{daemon}-certs")], "{mounted:?}");
+    let secret = Api::<Secret>::namespaced(farm.node.client(), BUILDS).get(&mounted[0]).await?;
+    let own = LiveCertificate::read_leaf(&LiveSecret::from(secret).data)?;
+    for name in [format!("api.{DOMAIN}"), format!("buildkitd-{}.{DOMAIN}", other.key)] {
+        ensure!(!own.covers(&name), "{:?}", own.dns_names);
+    }
+    Ok(())
 }
 
 async fn a_fork_has_its_own(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! `identity.dataPath: project` with real daemons, and a pod that has only its service account.
+//! The lifetime and reach of a route's certificate with real daemons, and a pod that has only its service account.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -35,7 +35,7 @@ async fn story(node: &Node, namespace: &str) -> anyhow::Result<()> {
     let providers = json!([{"type": "kubernetes", "audience": DOMAIN, "rules": [rule]}]);
     let providers = format!("--set=oidc.providers={providers}");
     let lifetime = format!("--set=identity.certificateLifetime={LIFETIME}s");
-    init(node, &["--set=identity.dataPath=project", &providers, &lifetime]).await?;
+    init(node, &[&providers, &lifetime]).await?;
     installed::leaves(Left::Changed).await;
     let farm = Installation::open(node).await?;
     tokio::try_join!(

@@ -73,7 +73,7 @@ async fn restart(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {
 async fn on_the_farm(farm: &Installation<'_>, route: &Route, round: &str) -> anyhow::Result<Built> {
     let buildctl = || {
         let mut buildctl = farm.node.tools().command("buildctl");
-        buildctl.arg("--addr").arg(&route.endpoint).arg("--tlsdir").arg(&farm.certificates);
+        buildctl.arg("--addr").arg(&route.endpoint).arg("--tlsdir").arg(farm.certificates_for(&route.endpoint));
         buildctl
     };
     eventually("the gateway reaches the daemon", async || {

@@ -15,7 +15,7 @@ use crate::product::bko_farm_core::settings::Settings;
 use crate::product::bko_runtime::lease;
 use bko_core::clock::Clock;
 use bko_farm::route::{self, Auth, Config, RateLimit, Router, TrustedProxies};
-use bko_farm_core::config::{S3, Snapshots, Sweep, SweepMode};
+use bko_farm_core::config::{DataPath, S3, Snapshots, Sweep, SweepMode};
 use bko_runtime::server::while_leading;
 use bko_simulation::{Condition, Node, connect, seconds};
 use prometheus_client::registry::Registry;
@@ -125,6 +125,8 @@ fn settings(World { temper, theme, .. }: &World, clock: Clock) -> Settings {
         clock,
         ..Settings::default()
     };
+    // The model has no Secrets.
+    settings.identity.data_path = DataPath::Shared;
     if temper.volumes {
         let every_seconds = if temper.snapshots { 20 } else { 0 };
         settings.snapshots =

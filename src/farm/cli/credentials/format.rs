@@ -26,7 +26,7 @@ impl Credentials {
         if self.has_client_certificate() {
             format!("# The client certificate is valid until {}.", self.expires)
         } else {
-            "# Each build must get its client certificate from the farm: identity.dataPath=project.".to_owned()
+            "# Each build gets its client certificate from the farm.".to_owned()
         }
     }
 

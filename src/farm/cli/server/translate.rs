@@ -53,6 +53,8 @@ pub(super) fn translate(command: &ServerCommand) -> Result<Translation, Failure>
     line.daemons(local)?;
     line.lifecycle(local);
     line.addresses(command);
+    // Its clients know only the shared certificate.
+    line.set("data-path", "shared");
     if is_given(matches, "local_mount_path") {
         line.note("--local-mount-path has no effect: the farm sets each daemon's cache path itself");
     }

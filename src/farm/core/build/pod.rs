@@ -21,6 +21,7 @@ use super::room::{Room, quantity};
 use super::{UNTRUSTED, labels};
 use crate::api::Tier;
 use crate::cache_folder::{self, Preparation};
+use crate::certificates;
 use crate::cold_cache::{self, NO_METADATA};
 use crate::safeguards;
 use crate::settings::{CacheKind, Settings};
@@ -331,12 +332,14 @@ fn key_to_path((key, path): (&str, &str)) -> KeyToPath {
 }
 
 fn volumes(project: &Valid<'_>, settings: &Settings) -> Vec<Volume> {
+    let certs_secret =
+        if settings.signs_daemons() { certificates::secret_name(&project.key) } else { settings.certs_secret.clone() };
     let mut volumes = vec![
         empty_dir("run"),
         Volume {
             name: "certs".to_owned(),
             secret: Some(SecretVolumeSource {
-                secret_name: Some(settings.certs_secret.clone()),
+                secret_name: Some(certs_secret),
                 items: settings.cert_manager_certs.then(|| CERT_MANAGER_KEYS.map(key_to_path).to_vec()),
                 default_mode: Some(0o440),
                 ..SecretVolumeSource::default()

@@ -19,6 +19,12 @@ pub fn is_discarded(copy: &BuildProject) -> bool {
     !lifecycle::is_fork(copy) || copy.spec.restore_from_snapshot.is_some()
 }
 
+/// Whether this is a fork with a copy of its project's cache, although forks are to start empty.
+pub fn is_seeded_unasked(project: &BuildProject, settings: &Settings) -> bool {
+    let is_seeded = lifecycle::is_fork(project) && project.spec.restore_from_snapshot.is_some();
+    is_seeded && !settings.snapshots.seed_forks && project.metadata.deletion_timestamp.is_none()
+}
+
 /// Whether a copy's use withdraws the expiry of its project. A clone is always wanted, so only its builds count.
 pub fn is_in_use(copy: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
     if lifecycle::is_fork(copy) {

@@ -6,11 +6,26 @@
 
 use bko_core::family::Accepts;
 use bko_core::plan::{Chart, MappedValues};
-use serde_json::{Map, Value};
+use bko_core::profile::Values;
+use serde_json::{Map, Value, json};
 
 /// What is told of an open API that is taken over.
-pub(super) const OPEN: &str = "the routing API stays open, as before: anybody who can reach it may use it, for any repository; close it with \
+const OPEN: &str = "the routing API stays open, as before: anybody who can reach it may use it, for any repository; close it with \
      --set auth.open=false, after which callers need the token";
+
+/// The same for identity providers without an allowlist.
+const EVERY_REPOSITORY: &str = "every repository of the identity providers may still build, including those of strangers; list \
+     yours with --set 'oidc.repoAllowlist=[github.com/acme/*]'";
+
+/// A warning, if the farm that is taken over stays open to anybody.
+pub(super) fn warning(values: &Values) -> Option<&'static str> {
+    let allowed = values.get("oidc.repoAllowlist").and_then(Value::as_array);
+    if values.get("auth.open") == Some(&Value::Bool(true)) {
+        Some(OPEN)
+    } else {
+        allowed.is_some_and(|patterns| patterns.contains(&json!("*"))).then_some(EVERY_REPOSITORY)
+    }
+}
 
 /// Names of the Services of a component, other than ours.
 fn services(chart: &Chart, component: &str, ours: &str) -> Vec<Value> {
@@ -140,9 +155,20 @@ pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> MappedValues {
         carried.mapped.insert("daemon.image".to_owned(), image);
     }
     shared_bucket_key(&mut carried);
+    keep_clients(&mut carried);
     leaves(&config, "", &mut carried.unmapped);
     carried.unmapped.sort();
     carried
+}
+
+/// Writes down what buildkit-operator does without a setting, and its clients rely on.
+fn keep_clients(carried: &mut MappedValues) {
+    // They know only the shared certificate.
+    carried.mapped.insert("identity.dataPath".to_owned(), "shared".into());
+    let has_items = |name: &str| carried.mapped.get(name).and_then(Value::as_array).is_some_and(|all| !all.is_empty());
+    if has_items("oidc.providers") && !has_items("oidc.repoAllowlist") {
+        carried.mapped.insert("oidc.repoAllowlist".to_owned(), json!(["*"]));
+    }
 }
 
 /// Who may call: without a token and without identities, anybody could.
@@ -204,7 +230,7 @@ fn places(carried: &mut MappedValues, chart: &Chart, is_valid: Accepts<'_>) {
 fn mirror(carried: &mut MappedValues, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
     let host = find(config, &["mirror", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
     let Some(host) = host else { return };
-    let (mirrors, http) = (serde_json::json!({"docker.io": [host]}), serde_json::json!([host]));
+    let (mirrors, http) = (json!({"docker.io": [host]}), json!([host]));
     if is_valid("registries.mirrors", &mirrors) && is_valid("registries.http", &http) {
         carried.mapped.insert("registries.mirrors".to_owned(), mirrors);
         carried.mapped.insert("registries.http".to_owned(), http);
@@ -305,7 +331,6 @@ fn names(value: &Value) -> Option<Value> {
 mod tests {
 
     use bko_core::plan::{HelmRelease, ReleaseValues};
-    use serde_json::json;
 
     use super::*;
 
@@ -355,6 +380,7 @@ mod tests {
                     "gateway.domains": ["builds.example.org", "b.example.org"],
                     "gateway.externalPort": 443,
                     "gateway.resources.limits.cpu": "1",
+                    "identity.dataPath": "shared",
                     "imagePullSecrets": ["pull", "other"],
                     "mirror.enabled": true,
                     "registries.http": ["mirror:5000"],
@@ -366,7 +392,16 @@ mod tests {
                 "left": ["gateway.image.tag", "oidc.providers", "s3.accessKey"],
             })
         );
-        assert_eq!(mapped(json!(null)), json!({"auth.open": true}), "a chart as it is has an open API");
+        let plain = json!({"auth.open": true, "identity.dataPath": "shared"});
+        assert_eq!(mapped(json!(null)), plain, "a chart as it is has an open API");
+    }
+
+    #[test]
+    fn providers_without_an_allowlist_keep_admitting_everybody_by_an_explicit_value() {
+        for (list, written) in [(json!([]), json!(["*"])), (json!(["a.org/b/*"]), json!(["a.org/b/*"]))] {
+            let oidc = json!({"oidc": {"providers": [{"type": "github"}], "repoAllowlist": list}});
+            assert_eq!(mapped(oidc)["oidc.repoAllowlist"], written);
+        }
     }
 
     fn chart(config: Value) -> Chart {

@@ -7,7 +7,7 @@ use bko_core::preflight::{Finding, namespaces};
 use serde_json::Value;
 
 use super::storage::{self, CacheStorage};
-use super::{admission, check, daemon, nodes, risks};
+use super::{admission, check, daemon, data_path, nodes, risks};
 use crate::names::GROUP;
 use crate::settings::Settings;
 
@@ -61,6 +61,7 @@ pub(super) fn requirements(rendered: &Rendered) -> Requirements {
     let priority_class = settings.priority_class.clone().filter(|class| !is_ours(class));
     needs.pods = daemon::trials(&Settings { priority_class, ..settings.clone() });
     needs.lists.extend([projects(&settings), NODES.to_owned()]);
+    needs.lists.extend(data_path::secrets(rendered, &settings).into_iter().flatten());
     needs.kubelets.push(|rendered, observed| memory_limits(rendered, observed).is_some());
     if CacheStorage::of(&settings) != CacheStorage::Ephemeral {
         needs.lists.extend([STORAGE.path(), SNAPSHOT.path()]);
@@ -78,7 +79,8 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     let mut findings = volumes(rendered, observed, &settings);
     findings.extend(risks::access(rendered));
     findings.extend(super::policies::findings(rendered));
-    findings.extend(super::providers::findings(rendered));
+    findings.extend(super::providers::findings(rendered, observed.items(&projects(&settings))));
+    findings.extend(data_path::finding(rendered, &settings, observed));
     let is_new = matches!(observed.list(&projects(&settings)), Listed::Unserved);
     findings.extend(nodes::security_profile(&settings, observed, is_new));
     findings.extend(settings.sandbox.as_ref().map(|sandbox| match observed.list(&RUNTIME.path()) {

@@ -33,7 +33,7 @@ pub fn finding(data_path: DataPath, projects: &[BuildProject]) -> Option<Finding
             "several repositories share one client certificate, so a job of one can read and write the caches of \
              the others: {names}"
         ),
-        "set identity.dataPath=project, and let CI jobs present their identities instead of the shared token: \
+        "unset identity.dataPath, and let CI jobs present their identities instead of the shared token: \
          docs/farm/identity.md has the steps",
     ))
 }

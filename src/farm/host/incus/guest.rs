@@ -43,8 +43,8 @@ pub(super) fn write(
     certificates: &Path,
 ) -> io::Result<()> {
     scripts(folder, nameserver)?;
-    for name in ["ca.pem", "cert.pem", "key.pem"] {
-        put(&folder.join("certs").join(name), &fs::read(certificates.join(name))?)?;
+    for (name, source) in [("ca.pem", crate::certificates::CLIENTS), ("cert.pem", "cert.pem"), ("key.pem", "key.pem")] {
+        put(&folder.join("certs").join(name), &fs::read(certificates.join(source))?)?;
     }
     let mut count = 0;
     let mut carry = |path: &str| {

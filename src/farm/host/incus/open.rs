@@ -188,15 +188,20 @@ async fn classes(
 
 /// The instances of an earlier run. One that no longer says where it listens is removed.
 async fn found(instances: &Instances, layout: &Layout) -> Result<HashMap<String, Remote>, IncusError> {
-    let remote = |instance: &Instance| {
+    let remote = |key: &str, instance: &Instance| {
         let address = instance.devices.get("eth0")?.get("ipv4.address")?.parse().ok()?;
         let address = SocketAddrV4::new(address, instance.config.get(PORT)?.parse().ok()?);
         let server_name = instance.config.get(SERVER_NAME)?.clone();
-        Some(Remote { address, server_name, pid: None, certificates: layout.certificate("client") })
+        Some(Remote {
+            address,
+            server_name,
+            pid: None,
+            certificates: crate::certificates::accepted_folder(layout, key),
+        })
     };
     let mut found = HashMap::new();
     for (key, instance) in instances.all().await? {
-        let Some(mut remote) = remote(&instance) else {
+        let Some(mut remote) = remote(&key, &instance) else {
             instances.remove(&key).await?;
             continue;
         };

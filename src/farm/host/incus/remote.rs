@@ -27,7 +27,7 @@ pub(super) struct Remote {
     pub(super) server_name: String,
     /// The process of a container's daemon on this host.
     pub(super) pid: Option<u32>,
-    /// The folder of the clients' certificate, which is renewed while daemons run.
+    /// The folder of its client certificate, which is renewed while daemons run.
     pub(super) certificates: PathBuf,
 }
 

@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use super::Supervisor;
 use super::start::{START, serves};
 use crate::certificates::replace;
-use crate::chain;
 use crate::configuration::Configuration;
 use crate::record::StoredProject;
+use crate::{chain, files};
 
 /// How long a fork waits for a cache whose daemon is going to zero.
 const ENDING: Duration = Duration::from_secs(5);
@@ -51,11 +51,13 @@ impl Supervisor {
         fs::remove_file(seeded(folder)).map_err(|error| error.to_string())
     }
 
-    /// Creates the cache. A fork's or a clone's is a copy of its project's.
+    /// Creates the cache. A clone's is a copy of its project's, and so is a fork's with `--seed-forks`.
     pub(super) async fn seed(&self, record: &StoredProject, folder: &Path) -> Result<(), String> {
         let (core, key) = (&self.core, self.key.as_str());
         let parent = key.find('p').filter(|_| self.key.is_fork() || self.key.clone_of().is_some()).map(|at| &key[at..]);
-        let parent = parent.filter(|_| core.runtime.uses_cache(&self.key));
+        let starts_empty = self.key.is_fork() && !core.settings.snapshots.seed_forks;
+        let parent = parent.filter(|_| core.runtime.uses_cache(&self.key) && !starts_empty);
+        self.drop_seeded_cache(folder, starts_empty).await?;
         let (mut seed, mut guard) = (None, None);
         if let Some(parent) = parent {
             guard = core.caches.try_take(parent);
@@ -92,6 +94,23 @@ impl Supervisor {
                 .map_err(|error| format!("cannot remove the project's builds from \"{}\": {error}", cache.display()))?;
         }
         Ok(())
+    }
+
+    /// Removes the cache of a fork that is to start empty, unless it is known to have done so.
+    async fn drop_seeded_cache(&self, folder: &Path, starts_empty: bool) -> Result<(), String> {
+        let marker = folder.join("started-empty");
+        let failed = |error| format!("cannot write to \"{}\": {error}", folder.display());
+        if !starts_empty {
+            return files::or_absent(fs::remove_file(&marker)).map_err(failed);
+        }
+        if marker.exists() {
+            return Ok(());
+        }
+        let (storage, cache) = (&self.core.storage, self.core.common.layout.cache(self.key.as_str()));
+        if storage.has(&cache) {
+            storage.remove(&cache).await.map_err(|error| chain(&error))?;
+        }
+        replace(&marker, b"").map_err(failed)
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::running::Running;
 use super::seed::seeded;
 use super::{Next, Supervisor};
-use crate::certificates::replace;
+use crate::certificates::{CertificatesError, replace};
 use crate::cold_starts::Turn;
 use crate::configuration::Configuration;
 use crate::process::{Exit, Process};
@@ -93,9 +93,10 @@ impl Supervisor {
         let made = files::make_private_folder(&folder.join("runtime"));
         made.map_err(|error| format!("cannot create \"{}\": {error}", folder.display()))?;
         self.seed(record, &folder).await?;
-        let certificate = core.certificates.daemon(&self.key, record.address).map_err(|error| chain(&error))?;
+        let (certificate, clients) = self.certificates(record).map_err(|error| chain(&error))?;
+        core.certificates.accept(&self.key, &clients).map_err(|error| chain(&error))?;
         let mut daemon = self.configuration(record);
-        let fingerprint = core.runtime.fingerprint(&self.key, &daemon, &certificate);
+        let fingerprint = core.runtime.fingerprint(&self.key, &daemon, &[certificate, clients].concat());
         // It follows from what the cache holds, so it is no reason for a restart.
         core.storage.snapshotter(key).into_iter().for_each(|name| daemon.use_snapshotter(name));
         let write = |path: PathBuf, content: &str| {
@@ -222,9 +223,16 @@ impl Supervisor {
 
     /// The fingerprint that a start would have now; `None` if it cannot be computed.
     pub(super) fn fingerprint(&self, record: &StoredProject) -> Option<String> {
-        let core = &self.core;
-        let certificate = core.certificates.daemon(&self.key, record.address).ok()?;
-        Some(core.runtime.fingerprint(&self.key, &self.configuration(record), &certificate))
+        let (certificate, clients) = self.certificates(record).ok()?;
+        Some(self.core.runtime.fingerprint(&self.key, &self.configuration(record), &[certificate, clients].concat()))
+    }
+
+    /// Renews what is due. Returns the daemon's certificate, and the CAs of the clients that it should accept.
+    fn certificates(&self, record: &StoredProject) -> Result<(Vec<u8>, Vec<u8>), CertificatesError> {
+        let (certificates, data_path) = (&self.core.certificates, self.core.settings.identity.data_path);
+        let certificate = certificates.daemon(&self.key, record.address)?;
+        certificates.own_client(&self.key)?;
+        Ok((certificate, certificates.client_authorities(&self.key, data_path)?))
     }
 
     fn configuration(&self, record: &StoredProject) -> Configuration {

@@ -7,6 +7,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 
+use bko_farm_core::config::DataPath;
 use bko_runtime::listen::ListenAddress;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
@@ -106,6 +107,9 @@ fn route(args: &UpArgs, layout: &Layout) -> Result<(route::Config, Option<PathBu
     let (given, folder) = (flags.auth_token.clone(), flags.auth_token_dir.clone());
     if flags.auth_open == Some(true) && (given.is_some() || folder.is_some()) {
         return Err(UpError::OpenWithToken);
+    }
+    if flags.auth_open == Some(true) && args.data_path() == DataPath::Project {
+        return Err(route::ConfigError::OpenIssuer.into());
     }
     // Clients on this host find a given token the same way as a generated one.
     let handed = layout.run().join("token");

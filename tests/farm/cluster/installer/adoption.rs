@@ -245,6 +245,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
         &format!("values of Helm release {}/{release}", farm.names.operator),
         "taken      auth.open: true",
         "warning    the routing API stays open, as before",
+        "taken      identity.dataPath: \"shared\"",
         "taken      maxColdStarts: 5",
         "taken      server.resources.limits.memory: \"300Mi\"",
         "left       gateway.image.tag",
@@ -277,6 +278,10 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     assert_eq!(memory, Some(&"300Mi".into()));
     assert_eq!(releases(&farm).await?, [""; 0]);
     farm.run("plan", &[]).await?.expect(0);
+    assert_eq!(values["identity"]["dataPath"], "shared");
+    // Without that value, as after a takeover by an earlier version, the missing key of the CA stops the run.
+    let refused = farm.init(&["--unset=identity.dataPath", "--set=auth.open=false"]).await?.expect(1);
+    refused.says("--set identity.dataPath=shared");
 
     // One command puts the release back, as it was.
     let mut unadopt = bko_install();

@@ -225,7 +225,7 @@ pub(crate) async fn secrets_that_others_make_are_asked_for_with_the_command(
 ) -> anyhow::Result<()> {
     let (own, farm) = (Farm::new(Arc::clone(&cluster), "giver"), Farm::new(cluster, "provided"));
     own.init(&[]).await?.expect(0);
-    let set = ["--set=certs.mode=provided", "--set=auth.generate=false"];
+    let set = ["--set=certs.mode=provided", "--set=auth.generate=false", "--set=identity.dataPath=shared"];
     let run = farm.init(&set).await?.expect(1);
     for name in
         ["buildkit-daemon-certs", "buildkit-client-certs", "buildkit-operator-token", "buildkit-operator-internal"]

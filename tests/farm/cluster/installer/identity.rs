@@ -60,7 +60,7 @@ impl Farm {
         let kubeconfig = self.as_account("buildkit-operator-buildd", scratch.path()).await?;
         let Namespaces { builds, operator, .. } = &self.names;
         let flags = ["--namespace", builds, "--pod-namespace", operator, "--companion=false", "--leader-elect=false"];
-        Server::through(&kubeconfig, &[&flags[..], more].concat(), &[]).await
+        Server::through(&kubeconfig, &[&flags[..], more].concat(), &[("BUILDKIT_OPERATOR_AUTH_TOKEN", "t")]).await
     }
 
     async fn pod_of(&self, key: &str) -> anyhow::Result<Option<Pod>> {
@@ -72,6 +72,14 @@ impl Farm {
         let seeds = |pod: Pod| trust::trusted(&pod.metadata).map_or(0, |ids| ids.split('.').count());
         let what = format!("the daemon's pod has {count} seeds");
         until_true(&what, async || Ok(self.pod_of(KEY).await?.map(seeds) == Some(count))).await
+    }
+
+    /// The certificate that a daemon mounts.
+    async fn own_certificate(&self, key: &str) -> anyhow::Result<LiveCertificate> {
+        let pod = json!(self.pod_of(key).await?);
+        let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+        let name = volumes.find_map(|volume| volume["secret"]["secretName"].as_str()).context("no Secret")?;
+        Ok(LiveCertificate::read_leaf(&self.certificate(&self.names.builds, name).await?.0)?)
     }
 
     /// Which of a daemon's authorities has signed the pair of a route.
@@ -89,7 +97,7 @@ impl Farm {
 
 pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "seeds");
-    farm.init(&["--set=identity.dataPath=project", "--set=gateway.domains=[]"]).await?.expect(0);
+    farm.init(&["--set=gateway.domains=[]"]).await?.expect(0);
     let _daemons = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
     let server = farm.serve(&["--data-path=project"]).await?;
     let signer = async || {
@@ -98,6 +106,9 @@ pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster
         server.complete(&route).await.map(|()| signer)
     };
     let first = server.route(REPO).await?;
+    let own = farm.own_certificate(KEY).await?;
+    let covers = |name: &str| own.covers(&format!("{name}.{}.svc", farm.names.builds));
+    assert!(covers(&format!("buildkitd-{KEY}")) && !covers("buildkitd-other"), "{:?}", own.dns_names);
     let (status, warm) = server.post("/prewarm", &json!({"repo": REPO, "arch": "amd64"})).await?;
     assert!(status == 202 && warm.get("clientKey").is_none());
 
@@ -124,7 +135,11 @@ pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster
     assert_eq!((farm.signer(KEY, &second).await?, farm.signer(KEY, &third).await?), (None, Some(0)));
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is in progress");
     assert_eq!(signer().await?, 0);
-    Ok(())
+    until_true("the daemon's own certificate has only the new CA", async || {
+        let renewed = farm.own_certificate(KEY).await?;
+        Ok(renewed.trusted.len() == 1 && renewed.trusted != own.trusted && renewed.is_signed_by(&renewed.trusted[0]))
+    })
+    .await
 }
 
 pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(

@@ -88,6 +88,16 @@ async fn two_repositories_share_the_client_certificate(farm: &Farm) -> anyhow::R
         });
         projects.create(&PostParams::default(), &serde_json::from_value(project)?).await?;
     }
+    // A provider without an allowlist stops the run, which names who has built.
+    let github = "--set=oidc.providers[0].type=github";
+    let listed = r#"oidc.repoAllowlist=["github.com/acme/blog","github.com/acme/shop"]"#;
+    let refused = farm.init(&[github]).await?.expect(1);
+    refused.says("nothing was written");
+    refused.says(&format!("cluster init --set '{listed}'"));
+    farm.run("plan", &[github, "--set", listed]).await?.expect(3);
+
+    assert!(of(&farm.findings(&[], 0).await?, "client-certificate").is_empty());
+    farm.init(&["--set=identity.dataPath=shared"]).await?.expect(0);
     let findings = farm.findings(&[], 0).await?;
     let [(verdict, message)] = of(&findings, "client-certificate")[..] else { anyhow::bail!("{findings:?}") };
     assert_eq!(verdict, "warn");

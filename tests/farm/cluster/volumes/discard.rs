@@ -62,7 +62,8 @@ pub(crate) async fn a_reset_waits_for_builds_and_leaves_nothing_to_restore(clust
 }
 
 async fn prune_and_remove(cluster: &Cluster) -> Result<()> {
-    let rig = Rig::start(cluster, "reset", &["--snapshot-class=csi", "--s3-bucket=cold", "--s3-shared-key"]).await?;
+    let flags = ["--snapshot-class=csi", "--seed-forks=true", "--s3-bucket=cold", "--s3-shared-key"];
+    let rig = Rig::start(cluster, "reset", &flags).await?;
     let snapshots = Api::<DynamicObject>::namespaced_with(cluster.client(), &rig.farm.namespace, &object::resource());
     let (poisoned, fork) = (format!("snap-{KEY}-1"), format!("fork{KEY}"));
     snapshot(&snapshots, &poisoned).await?;

@@ -17,8 +17,9 @@ use super::{A_WHILE, Rig, claim_name, until};
 
 const READY: &str = "SnapshotReady";
 
-const FLAGS: [&str; 6] = [
+const FLAGS: [&str; 7] = [
     "--snapshot-class=csi",
+    "--seed-forks=true",
     "--keep-snapshots=2",
     "--snapshot-every-seconds=1",
     "--idle-seconds=0",
@@ -248,5 +249,15 @@ pub(crate) async fn a_clone_waits_for_no_snapshot_in_a_farm_without_a_class(
     rig.set(KEY, json!({"fanout": 1})).await?;
     let claim = rig.claim(&format!("c1{KEY}"), "the clone's claim", Value::is_object).await?;
     ensure!(claim["spec"]["dataSource"].is_null(), "{claim}");
+    a_fork_that_an_earlier_default_has_seeded_is_deleted(&rig).await
+}
+
+async fn a_fork_that_an_earlier_default_has_seeded_is_deleted(rig: &Rig) -> anyhow::Result<()> {
+    // Hot forks are not deleted for being idle.
+    rig.create("forkpempty", json!({"tier": "hot"})).await?;
+    rig.create("forkpseeded", json!({"tier": "hot", "restoreFromSnapshot": "snap-pseeded-1"})).await?;
+    rig.project("forkpseeded", "the seeded fork's end", Value::is_null).await?;
+    rig.claim("forkpseeded", "the end of its claim", Value::is_null).await?;
+    rig.claim("forkpempty", "the other fork's claim", Value::is_object).await?;
     Ok(())
 }

@@ -52,14 +52,8 @@ impl Job {
         let mut job = Self { workspace, inputs: Texts::new(), home, action };
         let settings = job.settings(farm)?;
         job.inputs = example(&settings)?;
-        // A farm on one host has only the shared certificate, so the job adds the inputs that the example names for it.
-        for (input, setting) in [
-            ("cert", "${{ vars.BUILDKIT_OPERATOR_CERT }}"),
-            ("key", "${{ secrets.BUILDKIT_OPERATOR_KEY }}"),
-            ("token", "${{ secrets.BUILDKIT_OPERATOR_TOKEN }}"),
-        ] {
-            job.inputs.insert(input.to_owned(), filled(setting, &settings)?);
-        }
+        // Most of these farms have no identity provider.
+        job.inputs.insert("token".to_owned(), filled("${{ secrets.BUILDKIT_OPERATOR_TOKEN }}", &settings)?);
         // No DNS knows the farm's domain.
         job.with(&[("gateway-ip", "127.0.0.1")]);
         Ok(job)

@@ -79,7 +79,8 @@ pub(crate) async fn a_cache_that_a_container_would_misread_is_refused(machine: A
 pub(crate) async fn containers_build_on_datasets_and_their_clones(machine: Arc<Machine>) -> anyhow::Result<()> {
     let incus = Incus::start(&machine.tools).await?;
     pool(&machine.tools, "contained", 1 << 30).await?;
-    let flags = ["--zfs-dataset=contained/bko", "--cache-volume-gi=1", "--allow-shared-kernel-forks"];
+    let flags =
+        ["--zfs-dataset=contained/bko", "--cache-volume-gi=1", "--allow-shared-kernel-forks", "--seed-forks=true"];
     let mut farm = incus.farm(&machine.tools, &[&HASTY[..], &flags].concat())?;
     farm.start().await?;
     let routed = farm.route(REPO)?;

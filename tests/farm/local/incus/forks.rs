@@ -66,7 +66,8 @@ pub(crate) async fn a_fork_begins_with_its_projects_layers_and_writes_to_its_own
     machine: Arc<Machine>,
 ) -> anyhow::Result<()> {
     let incus = Incus::start(&machine.tools).await?;
-    let mut farm = incus.farm(&machine.tools, &[&HASTY[..], &["--allow-shared-kernel-forks"]].concat())?;
+    let mut farm =
+        incus.farm(&machine.tools, &[&HASTY[..], &["--allow-shared-kernel-forks", "--seed-forks=true"]].concat())?;
     farm.start().await?;
     let with_mount = |shell| run(shell).replacen("RUN", "RUN --mount=type=cache,target=/kept", 1);
     let (write, read) = (with_mount("touch /kept/token"), with_mount("echo has $(ls /kept)."));

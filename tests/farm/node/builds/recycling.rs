@@ -19,14 +19,10 @@ pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyh
     let ((busy, busy_pod), (idle, idle_pod)) = tokio::try_join!(hot(farm, "rotated-busy"), hot(farm, "rotated-idle"))?;
     let build = farm.hold(&busy.endpoint, "rotated").await?;
     farm.complete(&idle).await?;
-    let old = presented(farm, &idle).await?;
+    let (old_idle, old_busy) = (presented(farm, &idle).await?, presented(farm, &busy).await?);
     for command in [&["certs", "rotate"][..], &["certs", "issue", "--renew=daemon"]] {
         process::combined_output(bko(farm.node, command)?).await?;
     }
-    let secret = Api::<Secret>::namespaced(farm.node.client(), BUILDS).get("buildkit-daemon-certs").await?;
-    let new = String::from_utf8(secret.data.and_then(|mut data| data.remove("cert.pem")).context("no cert.pem")?.0)?;
-    let new = new.trim();
-    ensure!(!old.contains(new), "the certificate is the same");
 
     // The build is held until the controller has acted on the rotation.
     replaced(farm, &idle, &idle_pod).await?;
@@ -41,12 +37,12 @@ pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyh
         // Its memory would have it replaced too, later.
         for_its_certificates(farm, &busy).await?;
         let (again, _) = daemon(farm, "rotated-busy").await?;
-        ensure!(presented(farm, &again).await?.contains(new), "the drained daemon has the old certificate");
+        ensure!(presented(farm, &again).await? != old_busy, "the drained daemon has the old certificate");
         farm.complete(&again).await
     };
     let of_idle = async {
         let (again, pod) = daemon(farm, "rotated-idle").await?;
-        ensure!(presented(farm, &again).await?.contains(new), "the idle daemon has the old certificate");
+        ensure!(presented(farm, &again).await? != old_idle, "the idle daemon has the old certificate");
         farm.begin(&again.endpoint, "large", 0).await?.succeeds("nothing").await?;
         farm.complete(&again).await?;
         replaced(farm, &idle, &pod).await.context("above its bound of memory")?;
@@ -83,13 +79,16 @@ async fn for_its_certificates(farm: &Installation<'_>, route: &Route) -> anyhow:
     .await
 }
 
-/// What OpenSSL prints of the daemon's certificate.
+/// The daemon's certificate, which must be that of its Secret.
 async fn presented(farm: &Installation<'_>, route: &Route) -> anyhow::Result<String> {
     let mut dial = Command::new("openssl");
     dial.args(["s_client", "-alpn", "h2", "-connect", route.endpoint.trim_start_matches("tcp://")]);
-    dial.args(["-cert", "cert.pem", "-key", "key.pem"]).current_dir(&farm.certificates);
+    dial.args(["-cert", "cert.pem", "-key", "key.pem"]).current_dir(farm.certificates_for(&route.endpoint));
     let output = tokio::process::Command::from(dial).stdin(std::process::Stdio::null()).output().await?;
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    ensure!(printed.contains("BEGIN CERTIFICATE"), "{}", String::from_utf8_lossy(&output.stderr));
-    Ok(printed)
+    let secret =
+        Api::<Secret>::namespaced(farm.node.client(), BUILDS).get(&format!("buildkitd-{}-certs", route.key)).await?;
+    let own = String::from_utf8(secret.data.and_then(|mut data| data.remove("cert.pem")).context("no cert.pem")?.0)?;
+    ensure!(printed.contains(own.trim()), "{printed}{}", String::from_utf8_lossy(&output.stderr));
+    Ok(own)
 }

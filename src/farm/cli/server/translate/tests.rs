@@ -47,7 +47,7 @@ fn its_unit_runs_the_farm_that_its_clients_know() {
         "--backend local runs `bko-install up --runtime=incus --incus-image=bko-buildkitd --storage=zfs \
          --zfs-dataset=tank/bko --incus-vm-image=bko-buildkitd-vm --idle-seconds=900 --fork-idle-seconds=900 \
          --adaptive-idle-max-seconds=0 --snapshot-every-seconds=1800 --keep-snapshots=3 --api-listen=:8080 \
-         --allow-plain-api --listen=:1234 --domain=bko.local --daemon-certs=/etc/bko/certs`, with the flags that both commands share"
+         --allow-plain-api --listen=:1234 --domain=bko.local --daemon-certs=/etc/bko/certs --data-path=shared`, with the flags that both commands share"
     );
     assert_eq!((up.daemons.runtime, up.daemons.storage), (runtime::Kind::Incus, storage::Kind::Zfs));
     let settings = up.settings(up.listen.port());
@@ -84,7 +84,7 @@ fn defaults_and_odd_values_mean_what_they_mean_to_it() {
     for (flags, said) in [
         ("", "--runtime=incus "),
         ("", "--idle-seconds=900 "),
-        ("", "--snapshot-every-seconds=0 --keep-snapshots=3 --api-listen=:8080 --allow-plain-api --listen=lo:1234`"),
+        ("", "--snapshot-every-seconds=0 --keep-snapshots=3 --api-listen=:8080 --allow-plain-api --listen=lo:1234 "),
         (" --local-runtime= --incus-vm-image= --local-certs-path=", "--zfs-dataset=tank/bko --idle"),
         (" --fork-egress-strict=0", " --allow-fork-private-networks "),
         (" --local-keep-snapshots 0", "--keep-snapshots=2147483647 "),
@@ -118,7 +118,6 @@ fn shared_flags_reach_up_and_no_token_reaches_a_note() {
 #[test]
 fn what_would_not_happen_is_refused() {
     for (flags, said) in [
-        ("--data-path project", "--data-path is not supported"),
         ("--config values.yaml", "--config is not supported"),
         ("--roles route", "--roles is not supported"),
         ("--project-defaults-config rules.yaml", "--project-defaults-config is not supported"),

@@ -71,6 +71,7 @@ spec:
             - --cert-manager-certs=false
             - --require-build-id={{ $.Values.api.requireBuildId }}
             # What a test machine can hold.
+            - --data-path=shared
             - --cache-volume-gi=1
             - --daemon-cpu-request=50m
             - --shutdown-delay-seconds=2

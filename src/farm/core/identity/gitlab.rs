@@ -21,6 +21,13 @@ pub(super) fn is_from_fork(claims: &Claims) -> bool {
         .any(|claim| text(claims, &format!("job_{claim}")).is_some_and(|job| text(claims, claim) != Some(job)))
 }
 
+/// Whether the job may build a fork's code although its token does not say so, as before GitLab 18.4. There, a fork's
+/// branch with the name of a protected one can pass for protected, so no merge request is trusted.
+pub(super) fn may_be_from_fork(claims: &Claims, is_protected: bool) -> bool {
+    let marks_forks = ["job_project_id", "job_project_path"].into_iter().any(|claim| text(claims, claim).is_some());
+    !marks_forks && (!is_protected || claims.text("pipeline_source") == Some("merge_request_event"))
+}
+
 /// The claim that says of the project which runs the job what `claim` says of the source.
 pub(super) fn of_target(claims: &Claims, claim: &str) -> String {
     let of_source = ["project_id", "project_path", "namespace_id", "namespace_path"].contains(&claim);

@@ -319,7 +319,7 @@ impl Provider {
             }
             Kind::Gitlab { strict } => {
                 let protected = claims.get("ref_protected").is_some_and(|it| it == "true" || *it == true);
-                gitlab::is_from_fork(claims) || (strict && !protected)
+                gitlab::is_from_fork(claims) || gitlab::may_be_from_fork(claims, protected) || (strict && !protected)
             }
             Kind::Kubernetes | Kind::Custom => false,
         }
@@ -405,8 +405,16 @@ mod tests {
             ("{type: github}", with("event_name", json!("workflow_run")), ("github.com/acme/shop", true, None)),
             (
                 gitlab,
-                json!({"project_path": "a/b/c", "ref_protected": "false"}),
+                json!({"project_path": "a/b/c", "job_project_path": "a/b/c", "ref_protected": "false"}),
                 ("git.acme.example/a/b/c", false, None),
+            ),
+            // Before GitLab 18.4, no claim tells a fork from a branch.
+            (gitlab, json!({"project_path": "a/b", "ref_protected": "false"}), ("git.acme.example/a/b", true, None)),
+            (gitlab, json!({"project_path": "a/b", "ref_protected": "true"}), ("git.acme.example/a/b", false, None)),
+            (
+                gitlab,
+                json!({"project_path": "a/b", "ref_protected": "true", "pipeline_source": "merge_request_event"}),
+                ("git.acme.example/a/b", true, None),
             ),
             (strict, json!({"project_path": "a/b", "ref_protected": "true"}), ("gitlab.com/a/b", false, None)),
             (strict, json!({"project_path": "a/b", "ref_protected": true}), ("gitlab.com/a/b", false, None)),

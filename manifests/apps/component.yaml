@@ -300,6 +300,10 @@ values:
     default: 300
     description: Time between two measurements of the disks, while there is a receiver
 safeDefaults:
+  lost-disks:
+    effect: data whose disk was wiped does not become ready; each built-in database, each persistent Redis and Garage restart once
+  process-limits:
+    effect: each instance gets a limit for temporary files, and commands get the app's volumes; apps take both with their next release
   apps.addons.waitSeconds:
     was: 0
     effect: commands and cron jobs wait until their add-ons accept connections; nothing restarts

@@ -43,6 +43,11 @@ values:
     optional: true
     default: ""
     description: Secret in the operator namespace from whose key "seed" each daemon's client CA is derived; created if it is missing, unless auth.generate is false. Empty means the key of the farm's CA with certs.mode self, and otherwise buildkit-operator-seed
+safeDefaults:
+  identity.dataPath:
+    was: shared
+    when: {apps.enabled: false}
+    effect: each build gets a certificate for its own daemon, and the shared one opens none; daemons restart once they are idle
 generated:
   - namespace: "{{ namespaces.operator }}"
     secret: "{{ auth.tokenSecret }}"

@@ -96,6 +96,9 @@ values:
     optional: true
     default: ""
     description: Name of a Secret of bko-console whose key "url" leads to a managed PostgreSQL, used instead of the bundled one; yours to make
+safeDefaults:
+  totp-encryption:
+    effect: the keys of authenticator apps are encrypted with the Secret bko-console-key; the console restarts
 earlierDefaults:
   console.auditDays: 0
 impliedBy:

@@ -66,3 +66,7 @@ values:
     format: label
     default: []
     description: Namespaces whose pods may read metrics of the servers, gateways and daemons; those labelled buildkit-operator.socialgouv.github.io/metrics=true always may
+safeDefaults:
+  networkPolicy.requireEnforcement:
+    was: false
+    effect: untrusted builds and previews are refused unless the network enforces policies; nothing restarts

@@ -346,3 +346,10 @@ values:
     type: image
     default: $images.buildkit
     description: Image of the daemons
+safeDefaults:
+  snapshots.seedForks:
+    was: true
+    effect: untrusted builds start with an empty cache, and seeded forks are deleted after their builds; nothing else restarts
+  daemon-keys:
+    when: {identity.dataPath: project, certs.mode: self}
+    effect: each daemon gets its own server key; daemons restart once they are idle

@@ -27,7 +27,7 @@ pub(crate) async fn a_restore_runs_the_same_digests_and_says_which_apps_answer(n
 }
 
 /// It has an app with a volume whose image it lacks, and a project with a database and a persistent Valkey.
-pub(crate) async fn an_archive_of_58f59f6_is_restored_and_starts_no_new_kind_of_backup(node: Arc<Node>) -> Result<()> {
+pub(crate) async fn an_archive_of_58f59f6_is_restored_and_gets_every_kind_of_backup(node: Arc<Node>) -> Result<()> {
     let s3 = S3::start(node.tools(), ADDRESS).await?;
     let world = &World::new(node).await?;
     let told = Box::pin(released(world, &s3)).await;
@@ -67,7 +67,7 @@ async fn released(world: &World, s3: &S3) -> Result<()> {
         world.sh("", "bko-install app --app notes pg psql db -- -Atc 'SELECT count(*) FROM notes' 2>/dev/null").await?;
     let place = world.get("/api/v1/namespaces/buildkit-operator/configmaps/bko-backup").await?;
     let place: Value = serde_json::from_str(text(&place["data"]["place.json"]))?;
-    ensure!(rows.trim() == "2" && place["images"] == false, "{rows} {place}");
+    ensure!(rows.trim() == "2" && place["images"] == true, "{rows} {place}");
     mentions(&printed, &lines)
 }
 

@@ -186,7 +186,7 @@ fn main() -> ExitCode {
             .guard()
             .serial()
             .only_in(Part::Soak),
-        test!(images::an_archive_of_58f59f6_is_restored_and_starts_no_new_kind_of_backup)
+        test!(images::an_archive_of_58f59f6_is_restored_and_gets_every_kind_of_backup)
             .limit(limit)
             .guard()
             .serial()

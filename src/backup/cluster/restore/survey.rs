@@ -6,9 +6,7 @@ use anyhow::Context as _;
 use bko_base::error::{Failure, refused, usage};
 use bko_base::object::{Live, ObjectId};
 use bko_core::plan::Settings;
-use bko_core::profile::kept_defaults;
 use bko_engine::cli::Global;
-use bko_engine::cli::bundle::{self, BundleArgs};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
 use kube::Client;
@@ -83,12 +81,6 @@ impl Goal {
         let stored = found.as_ref().map_or_else(|| opened.stored_profile(), |found| Ok(found.stored.clone()))?;
         let mut settings = found.as_ref().map_or(record, |found| &found.record).run.settings.clone();
         if found.is_none() {
-            // The archive of an earlier release knows no switch for the newer kinds of backup, and starts none.
-            let as_saved = BundleArgs { profile: flags.profile.clone(), ..BundleArgs::default() };
-            let saved = Installation::render(client, global, &as_saved, &settings, stored.as_ref()).ok();
-            let had_place = saved.is_none_or(|saved| saved.rendered.families.contains("backup"));
-            let has = |component: &str| had_place && component == "backup-place";
-            settings.defaults = kept_defaults(bundle::bundle(global)?, &settings.defaults, has);
             set_drill(&mut settings, &journal.asked, contributors);
         }
         let mut installation = Installation::render(client, global, flags, &settings, stored.as_ref())?;
@@ -110,7 +102,9 @@ impl Goal {
             let (cluster, asked) = (installation::cluster(client), (&args.init.own_image, flags));
             images.check((&cluster, global), asked, (&values, &rendered), args.init.skip_checks).await?;
         }
-        let has_own_version = found.is_some_and(|found| found.record.run.version == bko_base::VERSION);
+        // Two builds of one version can differ in their protections.
+        let has_own_version = found.is_some_and(|found| found.record.run.version == bko_base::VERSION)
+            && installation.values.safe_defaults().is_empty();
         Ok(Self { installation, settings, journal, is_resumed, has_own_version })
     }
 }

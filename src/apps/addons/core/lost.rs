@@ -37,7 +37,8 @@ fn finds_data(kind: AddonKind) -> String {
     let files = match kind {
         // In the middle of a change of the major version, the folder has the version in its name.
         AddonKind::Postgres => "data*/PG_VERSION",
-        AddonKind::MariaDb => "data/mysql",
+        // While an import replaces the data, the folder is `data.imported`.
+        AddonKind::MariaDb => "data*/mysql",
         AddonKind::Redis | AddonKind::ObjectBucket => "appendonly*",
     };
     // A finished import of MariaDB is renamed to `data`, so it is looked for first.

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::{Cluster, Test, sign_in, test};
+use bko_testkit::{Cluster, Test, eventually, sign_in, test};
 use serde_json::Value;
 
 use crate::actors::{browser, column};
 use crate::console::{Console, Setup};
+use crate::two_factor::Authenticator;
 
-const RELEASES: [&str; 2] = ["58f59f6", "d646bee"];
+const RELEASES: [&str; 3] = ["58f59f6", "d646bee", "ad4338a"];
+/// The person with a second factor, in the releases that have a file `totp-key`. She has the owner's password.
+const LIN: &str = "lin@example.org";
 const OWNER: (&str, &str) = ("ada@example.org", "recorded-password-7Tq");
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
@@ -21,7 +24,7 @@ fn recorded(release: &str, file: &str) -> Result<String> {
 }
 
 async fn the_database_of_a_release_opens_whole(cluster: Arc<Cluster>) -> Result<()> {
-    for (release, database) in RELEASES.into_iter().zip(["released_tables", "released_tables_2"]) {
+    for (release, database) in RELEASES.into_iter().zip(["released_tables", "released_tables_2", "released_tables_3"]) {
         let setup = Setup::with_database(&cluster, database).await?;
         let url = setup.database.as_deref().context("no database")?;
         // The server's user may not be able to read the checkout.
@@ -33,7 +36,7 @@ async fn the_database_of_a_release_opens_whole(cluster: Arc<Cluster>) -> Result<
 }
 
 async fn the_dump_of_a_release_is_loaded_whole(cluster: Arc<Cluster>) -> Result<()> {
-    for (release, database) in RELEASES.into_iter().zip(["released_dump", "released_dump_2"]) {
+    for (release, database) in RELEASES.into_iter().zip(["released_dump", "released_dump_2", "released_dump_3"]) {
         let setup = Setup::with_database(&cluster, database).await?;
         let database = bko_api_store::Database::of(|key| setup.database.clone().filter(|_| key == "url"))?;
         database.load(recorded(release, "console.dump")?.as_bytes(), false).await?;
@@ -51,12 +54,39 @@ async fn opens_whole(setup: &Setup, release: &str, of_session: u16) -> Result<()
                  UPDATE bko_console.sessions SET expires_at = now() + '1 day'";
     setup.installation.postgres.sql_at(setup.database.as_deref().context("no database")?, renew).await?;
     let console = setup.start().await?;
-    console.explained(has_its_people(&console, release, of_session).await)
+    console.explained(has_its_people(&console, release, of_session).await)?;
+    match recorded(release, "totp-key") {
+        Ok(key) => console.explained(has_its_second_factor(setup, &console, key.trim()).await),
+        Err(_) => Ok(()),
+    }
+}
+
+async fn has_its_second_factor(setup: &Setup, console: &Console, key: &str) -> Result<()> {
+    let database = bko_api_store::Database::of(|key| setup.database.clone().filter(|_| key == "url"))?;
+    eventually("the console has encrypted the key", async || {
+        let mut dump = Vec::new();
+        database.dump(&mut dump).await?;
+        ensure!(!String::from_utf8(dump)?.contains(key), "it is in plain text");
+        Ok(())
+    })
+    .await?;
+    // The recording has used up a step of its own time, which may be ahead of this machine's clock.
+    let url = setup.database.as_deref().context("no database")?;
+    setup.installation.postgres.sql_at(url, "UPDATE bko_console.people SET totp_last_step = 0").await?;
+    let (browser, address) = (browser()?, format!("{}/auth/signin?next=/api/me", console.url));
+    let form = sign_in::by_password(&browser, &address, LIN, OWNER.1).await?.is(200)?;
+    ensure!(form.url.path() == "/auth/two-factor", "no code is asked for: {form}");
+    let code = Authenticator::new(key).next_code().await;
+    let page = browser.submit(&form, &[("code", code.as_str())]).await?.is(200)?;
+    ensure!(page.url.path() == "/api/me" && page.body.contains(LIN), "{page}");
+    Ok(())
 }
 
 async fn has_its_people(console: &Console, release: &str, of_session: u16) -> Result<()> {
     let people = console.admin.get("/api/workspace/people").await?;
-    ensure!(column(&people, "email") == [OWNER.0, "grace@example.org"], "{people}");
+    let mut emails = vec![OWNER.0, "grace@example.org"];
+    emails.extend(recorded(release, "totp-key").is_ok().then_some(LIN));
+    ensure!(column(&people, "email") == emails, "{people}");
     let teams = console.admin.get("/api/teams").await?;
     ensure!(column(&teams, "name") == ["operations"] && teams.to_string().contains(OWNER.0), "{teams}");
     let grants = console.admin.get("/api/workspace/grants").await?;

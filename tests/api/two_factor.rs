@@ -11,6 +11,7 @@ use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
 use self::account::Account;
+pub(crate) use self::account::Authenticator;
 use crate::actors::{PASSWORD, Terminal, browser, column, email, mentions};
 use crate::console::{Console, Setup};
 

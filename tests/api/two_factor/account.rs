@@ -14,7 +14,7 @@ use crate::console::Console;
 use crate::project::text;
 use crate::secrets::keep;
 
-pub(super) struct Authenticator {
+pub(crate) struct Authenticator {
     /// In Base32.
     pub(super) key: String,
     last_step: i64,
@@ -25,7 +25,7 @@ fn current_step() -> i64 {
 }
 
 impl Authenticator {
-    pub(super) fn new(key: &str) -> Self {
+    pub(crate) fn new(key: &str) -> Self {
         Self { key: key.into(), last_step: 0 }
     }
 
@@ -40,7 +40,7 @@ impl Authenticator {
     }
 
     /// A valid code that it has not given before. The third in a row waits for the clock.
-    pub(super) async fn next_code(&mut self) -> String {
+    pub(crate) async fn next_code(&mut self) -> String {
         while self.last_step > current_step() {
             tokio::time::sleep(Duration::from_millis(250)).await;
         }

@@ -17,6 +17,8 @@ use crate::restic::job::{Job, shell};
 use crate::wal::job::{RESTORE_STEPS, Server};
 
 const FOLDER: &str = "tests/released/d646bee";
+/// The first release that has recorded a stack, in the project `shop`.
+const WITH_STACK: &str = "tests/released/ad4338a";
 
 /// A copy of the recorded location, with what finds and opens the project's backups.
 struct Location {
@@ -27,12 +29,19 @@ struct Location {
 
 impl Location {
     async fn start(cluster: &Cluster) -> Result<Self> {
+        Self::of_project(cluster, FOLDER, NAMESPACE, "dump-keys.json").await
+    }
+
+    /// `seed_file` has the seed of the project with this namespace.
+    async fn of_project(cluster: &Cluster, folder: &str, namespace: &str, seed_file: &str) -> Result<Self> {
         let s3 = S3::start(cluster.tools(), ADDRESS).await?;
-        s3.upload(cluster.tools(), &Path::new(FOLDER).join("backups"), "one").await?;
-        let keys: Value = serde_json::from_slice(&std::fs::read(format!("{FOLDER}/dump-keys.json"))?)?;
-        let decoded = |name: &str| anyhow::Ok(BASE64_STANDARD.decode(keys[name].as_str().context("no such key")?)?);
-        let seed = decoded("seed")?;
-        Ok(Self { s3, secret: dump::secret(&decoded("key")?, NAMESPACE, &seed), seed })
+        s3.upload(cluster.tools(), &Path::new(folder).join("backups"), "one").await?;
+        let decoded = |file: &str, name: &str| {
+            let keys: Value = serde_json::from_slice(&std::fs::read(format!("{folder}/{file}"))?)?;
+            anyhow::Ok(BASE64_STANDARD.decode(keys[name].as_str().context("no such key")?)?)
+        };
+        let seed = decoded(seed_file, "seed")?;
+        Ok(Self { s3, secret: dump::secret(&decoded("dump-keys.json", "key")?, namespace, &seed), seed })
     }
 }
 
@@ -53,15 +62,19 @@ pub(super) async fn the_log_of_a_release_returns_to_a_moment(cluster: Arc<Cluste
 }
 
 pub(super) async fn the_restic_repositories_of_a_release_are_restored(cluster: Arc<Cluster>) -> Result<()> {
-    let location = Location::start(&cluster).await?;
+    let first = Location::start(&cluster).await?;
+    let stack = Location::of_project(&cluster, WITH_STACK, "app-shop", "stack-keys.json").await?;
+    let has_cart = r#"/usr/bin/python3 -c 'import sqlite3
+assert sqlite3.connect("data/shop.db").execute("SELECT n FROM carts").fetchall() == [(41,)]'"#;
     let checks = [
-        (Kind::Volume, "files", "grep -x 'a stored file' data/note.txt"),
-        (Kind::Redis, "cache", "grep -r counter data"),
+        (&first, NAMESPACE, Kind::Volume, "files", "grep -x 'a stored file' data/note.txt"),
+        (&first, NAMESPACE, Kind::Redis, "cache", "grep -r counter data"),
+        (&stack, "app-shop", Kind::Volume, "data", has_cart),
     ];
-    for (kind, name, check) in checks {
+    for (location, namespace, kind, name, check) in checks {
         let mut job = Job::new(cluster.tools(), &location.s3, Path::new("/run/restic/released"), kind, name).await?;
         job.key.clone_from(&location.secret);
-        job.order.folder = restic::folder(NAMESPACE, &location.seed, kind, name);
+        job.order.folder = restic::folder(namespace, &location.seed, kind, name);
         job.restore().await?;
         shell(&job.root, check).await?;
     }

@@ -70,7 +70,7 @@ def cluster(folder: Path) -> None:
     write(folder / "record.json", [it for it in maps if it["metadata"]["name"].startswith("bko-install")])
     if Path("tree").exists():
         shutil.copytree("tree/gitops", folder / "tree/gitops", dirs_exist_ok=True)
-        pack(folder / "registry.tar.gz", volume("bko-apps"), lambda entry: entry.size <= SMALL)
+        pack(folder / "registry.tar.gz", volume("bko-apps", "registry"), lambda entry: entry.size <= SMALL)
 
 
 def volume(namespace: str, claim: str = "") -> Path:
@@ -116,7 +116,7 @@ def workflows(folder: Path) -> None:
     state = stored("configmaps,secrets", "-n", "bko-apps", "--field-selector=metadata.name=bko-notify")
     write(folder / "notifier.json", {it["kind"]: it for it in state})
     digest = lab.kubectl("get", "apps.shpyrd.io", "-n", "app-notes", "notes")["spec"]["source"]["blob"]["sha256"]
-    shutil.copyfile(next(volume("bko-apps").rglob(f"{digest}*")), folder / "pushed.packs")
+    shutil.copyfile(next(volume("bko-apps", "registry").rglob(f"{digest}*")), folder / "pushed.packs")
 
 
 def stacks(folder: Path) -> None:

@@ -55,7 +55,7 @@ volumes:
   data:
 END
     (cd stack && earlier app init shop && earlier app create shop && earlier app deploy --working-tree)
-    shop earlier mariadb create db --size shared-m
+    shop earlier mariadb create db --size shared-l
     sql earlier db "CREATE TABLE orders (id int AUTO_INCREMENT PRIMARY KEY, item text); INSERT orders (item) VALUE ('tea')"
     python3 -c 'import sqlite3; sqlite3.connect("shop.db").executescript("CREATE TABLE carts AS SELECT 41 AS n")'
     in_shop sh -c 'cat >/data/shop.db' <shop.db

@@ -31,7 +31,9 @@ pub(crate) const CONSOLE: Extension = Extension {
     verbs: Some(bko_api_client::VERBS),
     cluster_verbs: Some(Verbs::of::<verbs::Verb>()),
     roles: Some(Roles::of::<ServerArgs>(&[bko_api_server::ROLE])),
-    preflight: Some(|cluster, rendered| Box::pin(async move { Ok(Vec::from_iter(tls::check(cluster, rendered).await)) })),
+    preflight: Some(|cluster, rendered| {
+        Box::pin(async move { Ok(Vec::from_iter(tls::check(cluster, rendered).await)) })
+    }),
     health,
     next_steps: |cluster, rendered, values| Box::pin(next_steps(cluster, rendered, values)),
     ..Extension::new(FAMILY)

@@ -402,6 +402,9 @@ spec:
                         items:
                           type: "string"
                         type: "array"
+                      hostname:
+                        description: "The host name that its instances see. Default: its type for a stock server with a volume, or else the pod's name."
+                        type: "string"
                       image:
                         description: "An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes."
                         type: "string"
@@ -524,6 +527,13 @@ spec:
                       stopTimeout:
                         description: "How long it has from SIGTERM to SIGKILL, from `1s` to `24h`. Default: `30s`."
                         pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                        type: "string"
+                      temporaryFolders:
+                        items:
+                          type: "string"
+                        type: "array"
+                      temporarySize:
+                        description: "How much an instance may write outside its volumes before it is replaced, such as `8Gi`. Default: `2Gi`."
                         type: "string"
                       timeZone:
                         description: "The IANA time zone of `schedule`, such as `Europe/Paris`. Default: UTC."
@@ -654,7 +664,7 @@ spec:
                   description: "How long a rollout may take, and what its failure does. A change counts from the next release."
                   properties:
                     backup:
-                      description: "Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`."
+                      description: "Whether a release command or a new image waits for the backups that are its restore points. Default: `true`."
                       type: "boolean"
                     deadline:
                       description: "How long a rollout may take before it fails. Default: `10m`."
@@ -667,7 +677,6 @@ spec:
                         - "hold"
                       type: "string"
                     watch:
-                      description: "How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`."
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                       type: "string"
                   type: "object"
@@ -980,6 +989,9 @@ spec:
                       signal:
                         description: "The signal that the exit code stands for, such as `SIGSEGV`."
                         type: "string"
+                      temporarySize:
+                        description: "The instance's limit for temporary files, if it was stopped for exceeding that."
+                        type: "string"
                     required:
                       - "at"
                       - "exitCode"
@@ -1126,7 +1138,7 @@ spec:
                               minimum: 0
                               type: "integer"
                             volumes:
-                              description: "The folders of `VOLUME`, without those for temporary files."
+                              description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                               items:
                                 type: "string"
                               type: "array"
@@ -1311,7 +1323,7 @@ spec:
                                 minimum: 0
                                 type: "integer"
                               volumes:
-                                description: "The folders of `VOLUME`, without those for temporary files."
+                                description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                                 items:
                                   type: "string"
                                 type: "array"
@@ -2286,7 +2298,7 @@ spec:
                           minimum: 0
                           type: "integer"
                         volumes:
-                          description: "The folders of `VOLUME`, without those for temporary files."
+                          description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                           items:
                             type: "string"
                           type: "array"
@@ -2638,7 +2650,7 @@ spec:
                           minimum: 0
                           type: "integer"
                         volumes:
-                          description: "The folders of `VOLUME`, without those for temporary files."
+                          description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                           items:
                             type: "string"
                           type: "array"
@@ -2692,6 +2704,19 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                podDefaults:
+                  additionalProperties:
+                    description: "What a release gives the pods of a process type where its settings say nothing."
+                    properties:
+                      hostname:
+                        description: "The host name. Without one, it is the pod's name."
+                        type: "string"
+                      temporarySize:
+                        description: "The limit for temporary files. Without one, a limit range of the project sets it."
+                        type: "string"
+                    type: "object"
+                  description: "The defaults of each process type. One that has no entry keeps the pods that an earlier version gave it."
+                  type: "object"
                 processes:
                   additionalProperties:
                     description: "One process type."
@@ -2804,6 +2829,9 @@ spec:
                         items:
                           type: "string"
                         type: "array"
+                      hostname:
+                        description: "The host name that its instances see. Default: its type for a stock server with a volume, or else the pod's name."
+                        type: "string"
                       image:
                         description: "An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes."
                         type: "string"
@@ -2922,6 +2950,13 @@ spec:
                       stopTimeout:
                         description: "How long it has from SIGTERM to SIGKILL, from `1s` to `24h`. Default: `30s`."
                         pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                        type: "string"
+                      temporaryFolders:
+                        items:
+                          type: "string"
+                        type: "array"
+                      temporarySize:
+                        description: "How much an instance may write outside its volumes before it is replaced, such as `8Gi`. Default: `2Gi`."
                         type: "string"
                       timeZone:
                         description: "The IANA time zone of `schedule`, such as `Europe/Paris`. Default: UTC."
@@ -3081,7 +3116,7 @@ spec:
                                     minimum: 0
                                     type: "integer"
                                   volumes:
-                                    description: "The folders of `VOLUME`, without those for temporary files."
+                                    description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                                     items:
                                       type: "string"
                                     type: "array"
@@ -3176,7 +3211,7 @@ spec:
                   description: "The App's limits of a rollout, with `deadline` and `watch` resolved. Without it, instances start one by one."
                   properties:
                     backup:
-                      description: "Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`."
+                      description: "Whether a release command or a new image waits for the backups that are its restore points. Default: `true`."
                       type: "boolean"
                     deadline:
                       description: "How long a rollout may take before it fails. Default: `10m`."
@@ -3189,7 +3224,6 @@ spec:
                         - "hold"
                       type: "string"
                     watch:
-                      description: "How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`."
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                       type: "string"
                   type: "object"
@@ -3298,15 +3332,15 @@ spec:
                     - "RolledBack"
                   type: "string"
                 restorePoints:
-                  description: "To what each bound database can return. They are written just before the release command starts."
+                  description: "To what databases and volumes can return. They are written just before the release command or a new image\nstarts."
                   items:
-                    description: "The state of a database just before a release command."
+                    description: "The state of a database or a volume just before a release command or a new image."
                     properties:
                       backup:
-                        description: "The dump that holds it. Without one, the database's log does."
+                        description: "The backup that holds it. Without one, the database's log does."
                         type: "string"
                       database:
-                        description: "The name of the database."
+                        description: "The name of the database or the volume."
                         type: "string"
                       kind:
                         description: "Its kind. Default: `Postgres`."
@@ -3315,7 +3349,7 @@ spec:
                         description: "Why it has none."
                         type: "string"
                       time:
-                        description: "The time of that state. Absent if the database has no restore point."
+                        description: "The time of that state. Absent if there is no restore point."
                         format: "date-time"
                         type: "string"
                     required:
@@ -3561,7 +3595,7 @@ spec:
                               minimum: 0
                               type: "integer"
                             volumes:
-                              description: "The folders of `VOLUME`, without those for temporary files."
+                              description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                               items:
                                 type: "string"
                               type: "array"
@@ -3615,6 +3649,19 @@ spec:
                       format: "int64"
                       minimum: 0
                       type: "integer"
+                    podDefaults:
+                      additionalProperties:
+                        description: "What a release gives the pods of a process type where its settings say nothing."
+                        properties:
+                          hostname:
+                            description: "The host name. Without one, it is the pod's name."
+                            type: "string"
+                          temporarySize:
+                            description: "The limit for temporary files. Without one, a limit range of the project sets it."
+                            type: "string"
+                        type: "object"
+                      description: "The defaults of each process type. One that has no entry keeps the pods that an earlier version gave it."
+                      type: "object"
                     processes:
                       additionalProperties:
                         description: "One process type."
@@ -3727,6 +3774,9 @@ spec:
                             items:
                               type: "string"
                             type: "array"
+                          hostname:
+                            description: "The host name that its instances see. Default: its type for a stock server with a volume, or else the pod's name."
+                            type: "string"
                           image:
                             description: "An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes."
                             type: "string"
@@ -3845,6 +3895,13 @@ spec:
                           stopTimeout:
                             description: "How long it has from SIGTERM to SIGKILL, from `1s` to `24h`. Default: `30s`."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          temporaryFolders:
+                            items:
+                              type: "string"
+                            type: "array"
+                          temporarySize:
+                            description: "How much an instance may write outside its volumes before it is replaced, such as `8Gi`. Default: `2Gi`."
                             type: "string"
                           timeZone:
                             description: "The IANA time zone of `schedule`, such as `Europe/Paris`. Default: UTC."
@@ -4004,7 +4061,7 @@ spec:
                                         minimum: 0
                                         type: "integer"
                                       volumes:
-                                        description: "The folders of `VOLUME`, without those for temporary files."
+                                        description: "The folders of `VOLUME`, without the system's own, such as `/run`."
                                         items:
                                           type: "string"
                                         type: "array"
@@ -4099,7 +4156,7 @@ spec:
                       description: "The App's limits of a rollout, with `deadline` and `watch` resolved. Without it, instances start one by one."
                       properties:
                         backup:
-                          description: "Whether a release command waits for a dump of each database whose log is not being stored. Default: `true`."
+                          description: "Whether a release command or a new image waits for the backups that are its restore points. Default: `true`."
                           type: "boolean"
                         deadline:
                           description: "How long a rollout may take before it fails. Default: `10m`."
@@ -4112,7 +4169,6 @@ spec:
                             - "hold"
                           type: "string"
                         watch:
-                          description: "How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`."
                           pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                           type: "string"
                       type: "object"
@@ -4594,7 +4650,6 @@ spec:
                   minimum: 1
                   maximum: 9
                 provider:
-                  description: "`builtin`, `cnpg`, `external`, or `auto`, which prefers `cnpg` to `builtin`. It cannot change. Default: `auto`."
                   pattern: "^(auto|cnpg|builtin|external)$"
                   type: "string"
                   maxLength: 16

@@ -3,7 +3,7 @@
 mod external;
 pub(crate) mod job;
 mod mariadb;
-mod mariadb_server;
+pub(crate) mod mariadb_server;
 mod scrub;
 mod settings;
 mod unproved;

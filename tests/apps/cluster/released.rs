@@ -1,6 +1,7 @@
 //! A dump and a database's disk as a release has left them. `tests/released/README.md` tells how they were recorded.
 
 mod location;
+mod mariadb;
 
 use std::sync::Arc;
 
@@ -28,6 +29,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(the_disk_of_a_release_opens_whole),
         test!(location::the_log_of_a_release_returns_to_a_moment),
         test!(location::the_restic_repositories_of_a_release_are_restored),
+        test!(mariadb::its_disk_opens_whole),
+        test!(mariadb::its_dump_is_found_and_restored),
     ]
 }
 

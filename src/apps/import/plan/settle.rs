@@ -153,7 +153,7 @@ impl Plan {
         }
         let settings = all.as_object_mut().map(std::mem::take).unwrap_or_default();
         let file = settings_file::parse("", &self.text(settings.clone())).map_err(|fault| fault.message)?;
-        check(&file.settings, self.is_stack)?;
+        check(&file.settings)?;
         Ok(settings)
     }
 
@@ -217,7 +217,7 @@ fn merge(place: &mut Value, new: &Value) -> Option<()> {
 }
 
 /// What a deploy checks, and what only the API server or the controller would find.
-fn check(spec: &AppSpec, is_stack: bool) -> Result<(), String> {
+fn check(spec: &AppSpec) -> Result<(), String> {
     let mut config = Config::default();
     (config.routing.mode, config.routing.domain) = (RoutingMode::Edge, "apps.invalid".into());
     validate::spec(spec, &config).map_err(|problem| problem.message)?;
@@ -225,7 +225,6 @@ fn check(spec: &AppSpec, is_stack: bool) -> Result<(), String> {
     if let Some(twice) = spec.env.iter().find(|one| is_derived(&one.name)) {
         return Err(format!("{} already has another value; choose one in shpyrd.yaml", twice.name));
     }
-    let mut mounted = BTreeMap::new();
     for (name, process) in &spec.processes {
         let most = process.autoscale.as_ref().map(|scale| scale.max).or(process.replicas).unwrap_or(1);
         if !(0..=1000).contains(&most) || process.autoscale.as_ref().is_some_and(|scale| scale.min < 1) {
@@ -234,13 +233,9 @@ fn check(spec: &AppSpec, is_stack: bool) -> Result<(), String> {
         if process.port.is_some_and(|port| !(1..=65535).contains(&port)) {
             return Err(format!("processes.{name}.port: expected 1 to 65535"));
         }
-        for volume in process.volumes.iter().map(|mount| &mount.name) {
-            if most > 1 || (!is_stack && mounted.insert(volume, name).is_some_and(|other| other != name)) {
-                let cure = format!("set volumes.{volume}.shared if the cluster has such storage");
-                return Err(format!(
-                    "the volume {volume} can be mounted by only one instance of one process type; {cure}"
-                ));
-            }
+        if let Some(volume) = process.volumes.first().filter(|_| most > 1).map(|mount| &mount.name) {
+            let remedy = format!("set volumes.{volume}.shared if the cluster has such storage");
+            return Err(format!("a process with the volume {volume} can have only one instance; {remedy}"));
         }
     }
     Ok(())

@@ -95,3 +95,12 @@ fn add_ons_and_processes_with_similar_names_stay_apart() {
     assert_eq!(file["processes"], json!({"web": {}, "a-b": {"command": "one"}, "a-b-2": {"command": "two"}}));
     assert_eq!([&file["bindings"][0]["name"], &file["bindings"][1]["name"]], ["my-db", "my-db-2"]);
 }
+
+#[test]
+fn a_worker_keeps_the_volume_that_it_shares_with_web() {
+    let service = |keys: &str| format!("{{build: ., {keys}, volumes: ['media:/media']}}");
+    let (file, _) = compose(&format!("web: {}, worker: {}", service("ports: ['80:80']"), service("command: [work]")));
+    for process in ["web", "worker"] {
+        assert_eq!(file["processes"][process]["volumes"], json!([{"name": "media", "path": "/media"}]), "{process}");
+    }
+}

@@ -117,3 +117,6 @@ async fn find(store: &Store, app_uid: &str, search: &Search) -> anyhow::Result<F
         dropped: sums.first().and_then(|sum| sum.dropped.parse().ok()).unwrap_or(0),
     })
 }
+
+#[cfg(test)]
+mod tests;

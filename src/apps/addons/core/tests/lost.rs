@@ -98,8 +98,12 @@ fn the_secret_of_a_lost_cluster_does_not_keep_a_restored_server_from_starting() 
 
 #[test]
 fn the_scripts_refuse_only_a_disk_that_should_have_data_and_has_none() {
-    for (kind, file) in [("Postgres", "data-17/PG_VERSION"), ("MariaDB", "data/mysql/db"), ("MariaDB", "data.imported"), ("Redis", "appendonlydir/a")]
-    {
+    for (kind, file) in [
+        ("Postgres", "data-17/PG_VERSION"),
+        ("MariaDB", "data/mysql/db"),
+        ("MariaDB", "data.imported"),
+        ("Redis", "appendonlydir/a"),
+    ] {
         let mut world = ready(kind);
         let script = &world.object("StatefulSet")["spec"]["template"]["spec"]["containers"][0]["command"][2];
         let check = script.as_str().unwrap().split_inclusive("\nfi\n").next().unwrap().replace("/var/lib/addon", ".");

@@ -190,7 +190,9 @@ fn a_run_waits_only_on_a_node_that_can_run_our_image() {
     ] {
         let reference = format!("r.example/i@sha256:{}", "0".repeat(64));
         let image = json!({"reference": reference, "user": "7", "architectures": theirs});
-        let more = json!({"image": image, "bindings": [{"kind": "Postgres", "name": "db"}]});
+        // A run that mounts a volume must go where that is.
+        let processes = json!({"web": {"port": 80}, "worker": {}});
+        let more = json!({"image": image, "processes": processes, "bindings": [{"kind": "Postgres", "name": "db"}]});
         let [pod, _] = runs(more, json!({"addons": {"waitSeconds": 9, "waitArchitectures": ["amd64"]}}));
         assert_eq!(pod["initContainers"].is_array(), waits, "{theirs}");
         assert_eq!(pod["nodeSelector"]["kubernetes.io/arch"], node, "{theirs}");

@@ -74,6 +74,7 @@ async fn story(user: &User) -> Result<()> {
     }
     if let Some(stacks) = &stacks {
         stacks.save_a_change().await?;
+        stacks.plan_the_upgrade().await?;
     }
     if let Ok(folder) = std::env::var("BKO_RECORD_TO") {
         user.step(&["record", &folder]).await?;

@@ -43,6 +43,10 @@ impl<'a> Stacks<'a> {
         eventually("the change is saved", async || self.step(&["save_a_change"]).await).await.map(drop)
     }
 
+    pub(super) async fn plan_the_upgrade(&self) -> Result<()> {
+        self.step(&["plan_names_safe_defaults"]).await.map(drop)
+    }
+
     pub(super) async fn continue_after_upgrade(&self) -> Result<()> {
         eventually("the stack is whole", async || self.step(&["is_whole"]).await).await?;
         self.step(&["backups_restore"]).await?;

@@ -104,7 +104,15 @@ save_a_change() {
     earlier cluster backups --json | jq -e '([.saves[].created] | max) > ([.archives[].created] | max)'
 }
 
+# The exit code of a plan says whether something would change.
+plan() { current cluster plan --output json || [ $? = 3 ]; }
+
+plan_names_safe_defaults() {
+    plan | jq -e '[.safeDefaults[].name] | contains(["daemon-keys", "edge.logQueries", "lost-disks", "snapshots.seedForks"])'
+}
+
 is_whole() {
+    plan | jq -e '.safeDefaults == null and .earlierDefaults == null'
     has_order current db
     stored_line current
     in_shop cat /data/shop.db </dev/null | cmp - shop.db

@@ -24,8 +24,9 @@ use self::workflows::Workflows;
 const HOME: &str = "/run/bko/upgrade";
 
 /// The images of our own servers. The controller replaces a database's log streamer, and the installer does not wait
-/// for that.
-const IMAGES: &str = "kubectl get deployments,daemonsets -A -o 'jsonpath={..image}' | tr ' ' '\\n' | grep bko-install";
+/// for that. A process of an app keeps the image that fills its volumes, or the upgrade would restart it.
+const IMAGES: &str = "kubectl get deployments,daemonsets -A -l '!shpyrd.io/process' -o 'jsonpath={..image}' \
+    | tr ' ' '\\n' | grep bko-install";
 /// The pods of users, which no run of the installer may replace. A Job's pod only stands by for a build.
 const PODS: &str = "for namespace in buildkit-builds dk-c0 app-hello; do kubectl -n $namespace get pods \
     -l '!job-name' --field-selector status.phase=Running \

@@ -34,7 +34,8 @@ fn start() -> (Server, Store) {
     assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(&volume).status().unwrap().success());
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let usual = || std::env::home_dir().unwrap().join(".cache/bko");
-    let mut command = Command::new(std::env::var_os("BKO_CACHE").map_or_else(usual, PathBuf::from).join("bin/victoria-logs"));
+    let mut command =
+        Command::new(std::env::var_os("BKO_CACHE").map_or_else(usual, PathBuf::from).join("bin/victoria-logs"));
     command.arg(format!("-storageDataPath={}/logs", volume.display())).arg(format!("-httpListenAddr={address}"));
     // The recorded lines must not expire, whatever the clock says.
     command.args(["-retentionPeriod=100y", "-futureRetention=100y", "-loggerLevel=ERROR"]).stdin(Stdio::null());

@@ -196,7 +196,11 @@ fn a_cron_job_and_the_release_command_get_the_volume_beside_its_instance() {
     let release = json!(world.observed.jobs[0].spec);
     for (name, job) in [("report", cron("shop-report")), ("export", cron("shop-export")), ("release", release)] {
         let pod = &job["template"]["spec"];
-        assert_eq!(pod["containers"][0]["volumeMounts"][0], json!({"name": "vol-data", "mountPath": "/data"}), "{name}");
+        assert_eq!(
+            pod["containers"][0]["volumeMounts"][0],
+            json!({"name": "vol-data", "mountPath": "/data"}),
+            "{name}"
+        );
         assert_eq!(pod["volumes"][0]["persistentVolumeClaim"]["claimName"], "vol-data");
         assert_eq!(pod["securityContext"]["fsGroup"], 1000);
         let term = &pod["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];

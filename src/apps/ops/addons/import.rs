@@ -322,6 +322,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    #[expect(clippy::disallowed_methods, reason = "reads the paused clock")]
     async fn only_a_silent_pod_ends_the_wait() {
         let (heard, start) = (Notify::new(), tokio::time::Instant::now());
         let beats = async {

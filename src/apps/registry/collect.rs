@@ -28,10 +28,9 @@ use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use crate::distribution::{Distribution, Mode};
-use crate::error::Error;
+use crate::error::{Error, RemovalError};
 use crate::token::caller;
 use named::Named;
-pub(crate) use removal::RemovalError;
 pub use volume::ImagePart;
 pub(crate) use volume::{blob, enter, link, parts, set_tag};
 

@@ -29,7 +29,20 @@ pub(crate) enum Error {
     #[error("the node's /etc/hosts was replaced by another file, which this container sees after its restart")]
     FollowHosts,
     #[error(transparent)]
-    Remove(crate::collect::RemovalError),
+    Remove(RemovalError),
+}
+
+/// Why no image is removed.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(crate) enum RemovalError {
+    #[error("\"{0}\" is not under farm/; the images of apps go with their releases")]
+    NotOfFarm(String),
+    #[error("the registry has no image \"{0}\"")]
+    Missing(String),
+    #[error(
+        "an app or one of its releases uses \"{0}\"; deploy another image, and remove it when those releases are gone"
+    )]
+    InUse(String),
 }
 
 impl Error {

@@ -4,19 +4,7 @@
 
 use super::keep::{self, Images, Unkept};
 use super::named::Named;
-
-/// Why nothing is removed.
-#[derive(Debug, PartialEq, thiserror::Error)]
-pub(crate) enum RemovalError {
-    #[error("\"{0}\" is not under farm/; the images of apps go with their releases")]
-    NotOfFarm(String),
-    #[error("the registry has no image \"{0}\"")]
-    Missing(String),
-    #[error(
-        "an app or one of its releases uses \"{0}\"; deploy another image, and remove it when those releases are gone"
-    )]
-    InUse(String),
-}
+use crate::error::RemovalError;
 
 /// `PATH` stands for a whole repository, and `PATH:TAG` for one tag with what no other tag of it needs.
 pub(super) fn unkept<'a>(name: &str, named: &Named, images: &'a Images) -> Result<Unkept<'a>, RemovalError> {

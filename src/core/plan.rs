@@ -22,6 +22,7 @@ mod record;
 mod release;
 pub mod removal;
 mod replace;
+mod safe_default;
 mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +47,7 @@ pub use prune::{Deletion, Orphan, PruneGuard, Pruned};
 pub use record::{FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
 pub use release::{Chart, MappedValues, ReleaseValues};
 pub use replace::{Cause, Loss, immutable, loss};
+pub use safe_default::SafeDefault;
 pub use unchanged::is_noop_apply;
 
 /// What shall be there.

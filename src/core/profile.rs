@@ -27,7 +27,7 @@ use crate::bundle::{Bundle, Declared};
 use crate::fault::{Fault, Faults, unless};
 use crate::object::Runlevel;
 pub use brought::Brings;
-pub use defaults::{SafeDefault, kept_defaults};
+pub use defaults::kept_defaults;
 use levels::Chain;
 use own::{Additions, OwnComponent};
 use values::Layers;

@@ -15,6 +15,7 @@ use super::ownership::HelmRelease;
 use super::prune::{Deletion, PruneGuard};
 use super::release::ReleaseValues;
 use super::replace::Loss;
+use super::safe_default::SafeDefault;
 use crate::object::{ObjectId, Runlevel};
 use crate::readiness::Pin;
 
@@ -40,7 +41,7 @@ pub struct Plan {
     pub derived: BTreeMap<String, Value>,
     /// Protections that the run switches on in an installation of an earlier release.
     #[serde(rename = "safeDefaults", skip_serializing_if = "Vec::is_empty")]
-    pub safe_defaults: Vec<crate::profile::SafeDefault>,
+    pub safe_defaults: Vec<SafeDefault>,
     /// Values that keep the default of an earlier release.
     #[serde(rename = "earlierDefaults", skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_defaults: BTreeMap<String, Value>,

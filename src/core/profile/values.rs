@@ -13,6 +13,7 @@ use super::{ARCHITECTURE, ARCHITECTURES, IMAGE};
 use crate::bundle::{Bundle, Declared};
 use crate::document::{Document, kind_of, parse_mapping};
 use crate::fault::Fault;
+use crate::plan::SafeDefault;
 use crate::value::ValueSpec;
 
 /// The images that a family's controllers and commands can use with these values. Each comes with a few words on what
@@ -86,7 +87,7 @@ pub struct Values {
     pub(super) entries: IndexMap<String, ResolvedValue>,
     overrides: BTreeMap<String, Value>,
     pub(super) defaults: BTreeMap<String, Value>,
-    pub(super) safe_defaults: Vec<super::SafeDefault>,
+    pub(super) safe_defaults: Vec<SafeDefault>,
     pub(super) remembered: BTreeMap<String, Value>,
     pub(super) forgotten: Vec<String>,
     pub(super) warnings: Vec<Fault>,

@@ -146,7 +146,11 @@ async fn a_restore_holds_its_own_project_and_no_other(cluster: Arc<Cluster>) -> 
     other.live(2).await?;
     database_is_at(&other, "missing").await?;
     ensure!(held.list("Release", "").await?.len() == 1, "a held app has got a release");
-    ensure!(held.get("Postgres", "db").await?["status"].is_null(), "a held database has got a status");
+    let status = held.get("Postgres", "db").await?["status"].take();
+    ensure!(
+        status == json!({"observedGeneration": -1}),
+        "a held database has more than the schema's default: {status}"
+    );
 
     for path in paths {
         held.platform.send("PATCH", &path, &annotation(Value::Null)).await?;

@@ -259,7 +259,10 @@ async fn the_job_gets_a_profile_that_is_a_file(site: &Site) -> anyhow::Result<()
     let history =
         async || anyhow::Ok(serde_json::from_str::<Vec<Value>>(&site.bko("history --output=json").await?.out)?);
     let last = history().await?.pop().context("no revision")?;
-    assert_eq!((&last["profile"], &last["counts"]["configure"]), (&json!("all.yaml"), &json!(0)), "{last}");
+    // The one change is the profile's new name in the cluster's copy.
+    assert_eq!((&last["profile"], &last["counts"]["configure"]), (&json!("all.yaml"), &json!(1)), "{last}");
+    let copy = site.sh("kubectl -n $OPERATOR get configmap bko-install-profile -o 'jsonpath={.data}'").await?;
+    assert!(copy.contains("all.yaml"), "{copy}");
     site.bko("rollback").await?.expect(0);
     assert_eq!(history().await?.pop().context("no revision")?["profile"], "dev,ours.yaml,more.yaml");
     site.bko("status").await?.expect(0);

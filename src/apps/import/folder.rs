@@ -84,7 +84,7 @@ impl<'a> Folder<'a> {
         (self.load)(path)?.map_err(|error| self.stop(path, error)).ok()
     }
 
-    /// The same as text.
+    /// A file as text. One that cannot be read stops the import.
     pub(super) fn text(&self, path: &str) -> Option<String> {
         load_text(self.load, path)?.map_err(|error| self.stop(path, error)).ok()
     }

@@ -54,7 +54,7 @@ fn store(pass: &mut Pass<'_>, release: &Release, points: Vec<RestorePoint>) {
     }
 }
 
-/// Those that the Release does not have yet. The data of a preview is not kept. `volumes` is given for a new image.
+/// The restore points that the Release still needs. A preview gets none. `volumes` is given for a new image.
 fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) -> Result<Vec<RestorePoint>, Obstacle> {
     if pass.preview.is_some() || !release.restore_points().is_empty() {
         return Ok(Vec::new());

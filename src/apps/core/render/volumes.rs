@@ -55,7 +55,7 @@ fn sharers<'a>(
 
 /// The processes on whose node a pod with these mounts runs, and the volumes that may be on another node.
 ///
-/// Those are the volumes that `is_on_one_node`, and that a run has from processes which share none with the first.
+/// Such a volume `is_on_one_node`, and a run has it from a process that shares no volume with the first.
 pub(crate) fn neighbours<'a>(
     release: &'a ReleaseSpec,
     mounts: &[Mounted<'a>],
@@ -176,8 +176,8 @@ pub(crate) fn fill_volumes(pod: &mut PodSpec, release: &ReleaseSpec, name: &str,
     fill(pod, release, (name, process), (&mounts, temporary), config);
 }
 
-/// The same for these mounts. The `temporary` folders of the image's `VOLUME` become volumes too, so that they count
-/// toward the pod's limit.
+/// Adds the init containers that prepare the empty volumes of these mounts. The `temporary` folders of the image's
+/// `VOLUME` become volumes too, so that they count toward the pod's limit.
 pub(super) fn fill(
     pod: &mut PodSpec,
     release: &ReleaseSpec,

@@ -208,7 +208,7 @@ fn since(metadata: &ObjectMeta, conditions: &[Condition], backups: &[DatabaseBac
     oldest.chain(scheduled).min().max(metadata.creation_timestamp.as_ref().map(|time| time.0))
 }
 
-/// Of data that has lost its disk, or does not hold yet what its `spec.recovery` names.
+/// The verdict on data that has lost its disk, or does not hold yet what its `spec.recovery` names.
 fn restoring(has_recovery: bool, phase: Option<&str>, conditions: &[Condition]) -> Option<Verdict> {
     if let Some(loss) = data_loss::find(conditions).filter(|_| phase == Some("Failed")) {
         return Some((State::Missing, loss.message.clone()));

@@ -21,7 +21,7 @@ const CLIENTS: [&str; 3] = ["docker", "docker-compose", "buildx"];
 /// An engine that takes longer has no images as far as the wrappers know, so they pin more images than they need to.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a command that has failed is told, if one of its builds had a policy.
+/// The hint for a command that has failed, if one of its builds had a policy.
 pub(super) const ADVICE: &str = "if a build failed because an image was \"denied by policy\" or its digest was not \
     found: the farm cannot use an image that only your Docker has. Push it first, link the builds with `contexts` in a \
     bake file, or remove it with `docker rmi` to use the registry's";

@@ -126,7 +126,7 @@ impl<'s, 'a> Proxies<'s, 'a> {
         Err(format!("{} does not publish port {wanted} on a public address", proxy.name))
     }
 
-    /// The same for an address on which the proxy listens, such as `:80`, `[::]:80` or `80`.
+    /// Fails unless anybody reaches an address on which the proxy listens, such as `:80`, `[::]:80` or `80`.
     pub(super) fn publishes_address(&self, proxy: &Service<'_>, address: &str) -> Open {
         let (host, port) = address.rsplit_once(':').unwrap_or(("", address));
         match port.parse().ok().filter(|_| ["", "*", "0.0.0.0", "[::]"].contains(&host)) {

@@ -28,7 +28,7 @@ pub(super) struct Settings {
     /// Whether a router without a rule takes every request.
     pub(super) has_open_rule: bool,
     entry_points: BTreeMap<String, Open>,
-    /// Those of a router that names none.
+    /// The entry points of a router that names none.
     defaults: Vec<String>,
 }
 

@@ -15,7 +15,7 @@ struct Patterns {
     statement: Regex,
     /// The collation and the character set among the options of a database.
     of_database: [Regex; 2],
-    /// The same for a table. Those of a column have no equals sign.
+    /// The collation and the character set among the options of a table. A column's have no equals sign.
     of_table: [Regex; 2],
     of_mysql_8: Regex,
 }

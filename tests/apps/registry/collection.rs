@@ -53,7 +53,7 @@ async fn what_is_named_stays_whole_and_the_rest_is_freed() {
         let remove = async || status(server.call(&User::Admin, Method::POST, "/remove?image=farm/team:v1")).await;
         server.cluster.lock().unwrap().releases.push(release(&base.digest()));
         assert!(remove().await == 400 && farm.has(&base).await, "a release uses it");
-        server.cluster.lock().unwrap().releases.retain(|it| !it.spec.image.reference.contains(&base.digest()));
+        server.cluster.lock().unwrap().releases.retain(|it| !it.spec.app_image().reference.contains(&base.digest()));
         assert_eq!(remove().await, 200);
         assert!(farm.get("manifests/v1").await == 404 && !is_on_disk(&server, &base));
     }

@@ -1,14 +1,16 @@
 //! Which App the permission for root and the public ports of a namespace were granted to. Pure.
 //!
-//! They are labels of the namespace, which outlives an App that kubectl deletes. An App is known by the time of its
-//! first creation, which a restore keeps.
+//! They are labels of the namespace, which outlives an App that kubectl deletes. An App is known by its project's id
+//! and the time of its first creation, which a restore keeps. Either alone can repeat: a manifest may state the id, and
+//! the time has whole seconds.
 
 use bko_workload::fields::MetadataExt as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::api::App;
+use crate::project;
 
-/// On a namespace: when the App to which its grants belong was first created.
+/// On a namespace: the [`holder`] of its grants.
 pub const GRANTED_TO: &str = "shpyrd.io/granted-to";
 /// On a namespace that has had an App. It tells an App that kubectl deleted from a `create` that was interrupted.
 pub const HAD_APP: &str = "shpyrd.io/had-app";
@@ -23,7 +25,7 @@ pub fn original_creation(metadata: &ObjectMeta) -> Option<Time> {
 
 /// The value of [`GRANTED_TO`] for an App.
 pub fn holder(app: &App) -> Option<String> {
-    original_creation(&app.metadata).map(|time| time.0.to_string())
+    original_creation(&app.metadata).map(|time| format!("{} {}", project::id(app), time.0))
 }
 
 /// Whether the grants of a namespace belong to this App, and not to an earlier one of its name.
@@ -57,7 +59,13 @@ mod tests {
 
     #[test]
     fn a_recreated_app_inherits_no_grant_and_a_restored_one_keeps_its_own() {
-        for annotations in [json!({GRANTED_TO: FIRST}), json!({HAD_APP: "true"})] {
+        let first = App {
+            metadata: bko_base::json::from_value(&json!({"creationTimestamp": FIRST})).unwrap(),
+            ..App::default()
+        };
+        let granted = json!({GRANTED_TO: holder(&first)});
+        assert!(!holds(&granted, json!({"creationTimestamp": FIRST, "uid": "another in the same second"})));
+        for annotations in [granted, json!({HAD_APP: "true"})] {
             assert!(holds(&annotations, json!({"creationTimestamp": FIRST})));
             assert!(holds(&annotations, json!({"creationTimestamp": LATER, "annotations": {CREATED_AT: FIRST}})));
             assert!(!holds(&annotations, json!({"creationTimestamp": LATER})));

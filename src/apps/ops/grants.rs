@@ -33,12 +33,16 @@ mod tests {
     #[test]
     fn a_grant_to_a_new_app_does_not_revive_those_of_the_earlier_one() {
         let labels = json!({root::ENFORCE: "baseline", "shpyrd.io/port-53-udp": "1"});
-        let metadata = json!({"labels": labels, "annotations": {GRANTED_TO: "2026-01-01T00:00:00Z"}});
+        let app = |created: &str| App {
+            metadata: from_value(&json!({"creationTimestamp": created})).unwrap(),
+            ..App::default()
+        };
+        let metadata =
+            json!({"labels": labels, "annotations": {GRANTED_TO: grants::holder(&app("2026-01-01T00:00:00Z"))}});
         let namespace: Namespace = from_value(&json!({"metadata": metadata})).unwrap();
         let granted = |created: &str| {
-            let app = App { metadata: from_value(&json!({"creationTimestamp": created})).unwrap(), ..App::default() };
-            let patch = patch(&namespace, &app, json!({"new": "2"}));
-            assert_eq!(patch["annotations"][GRANTED_TO], created);
+            let patch = patch(&namespace, &app(created), json!({"new": "2"}));
+            assert_eq!(patch["annotations"][GRANTED_TO], json!(grants::holder(&app(created))));
             patch["labels"].clone()
         };
         assert_eq!(granted("2026-01-01T00:00:00Z"), json!({"new": "2"}));

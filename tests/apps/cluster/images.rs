@@ -116,8 +116,6 @@ async fn root_waits_for_consent_and_ends_with_it(cluster: Arc<Cluster>) -> Resul
     allow(&[]).await?;
     project.live(4).await?;
     project.delete("App", "consent").await?;
-    // An App is known by the second of its creation.
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     project.put("App", "consent", json!({"spec": {"image": nginx}})).await?;
     project.reaches("RootImage").await.map(drop)
 }

@@ -115,6 +115,8 @@ pub mod annotation {
     pub const HELD_RELEASE: &str = "shpyrd.io/held-release";
     /// On an App: each new value makes a release of the same content.
     pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";
+    /// On an App: `PROCESS=NAME,…`, the host names that processes keep although their release gives them none.
+    pub const HOST_NAMES: &str = "shpyrd.io/host-names";
     /// On an App: `TYPE,TYPE@` and any text. Each new value releases the sizes of these types, also after a rollback.
     pub const RESIZED_AT: &str = "shpyrd.io/resized-at";
     /// On an App: each new value releases its bindings, also after a rollback.

@@ -64,6 +64,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     }
     let bound = match bindings::next(pass, latest.is_none_or(|old| old.basis.image != basis.image)) {
         Ok(bound) => bound,
+        Err(state) if state.phase == AppPhase::Failed => return with_config_alone(pass, state).map(Some),
         Err(state) => return Ok(Some(state)),
     };
     basis.bindings.clone_from(&bound.basis);
@@ -91,8 +92,8 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
 
 /// While the App's settings are refused, a changed config var is released without them, since it may replace a leaked
 /// key.
-fn with_config_alone(pass: &mut Pass<'_>, refusal: Problem) -> Step<State> {
-    let (config, refusal) = (environment::config_vars(pass), State::from(refusal));
+fn with_config_alone(pass: &mut Pass<'_>, refusal: impl Into<State>) -> Step<State> {
+    let (config, refusal) = (environment::config_vars(pass), refusal.into());
     let changed = environment::keyed(pass, &json::to_value(&config));
     let latest = pass.releases.last().copied().filter(|_| pass.status.live_release.is_some());
     let Some(old) = latest.map(|release| &release.spec).filter(|old| old.basis.config != changed) else {
@@ -128,7 +129,11 @@ fn without_config(pass: &mut Pass<'_>, basis: Basis, Missing { mut state, are_in
 
 /// `state` tells why the image that is asked for cannot run.
 fn without_image(pass: &mut Pass<'_>, basis: Basis, state: State) -> Step<State> {
-    let Ok(bound) = bindings::next(pass, false) else { return Ok(state) };
+    let bound = match bindings::next(pass, false) {
+        Ok(bound) => bound,
+        Err(unbound) if unbound.phase == AppPhase::Failed => return with_config_alone(pass, state),
+        Err(_) => return Ok(state),
+    };
     Ok(match in_spite_of_failure(pass, Basis { bindings: bound.basis.clone(), ..basis }, bound) {
         Ok(Some(spec)) => identity::decide(pass, spec)?.map_or_else(State::from, |spec| create_if_filled(pass, spec)),
         Ok(None) => state,

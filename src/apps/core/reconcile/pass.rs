@@ -167,6 +167,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     super::addon_sleep::decide(pass)?;
     let (mut workloads, limit) = workloads::objects(pass, route.dormancy())?;
     let stops = Stops::find(pass);
+    super::pod_defaults::record_host_names(pass, &stops.writers)?;
     stops.apply(&mut workloads);
     let may_decide = are_releases_current && !stops.hold_release(pass);
     let course = rollout::advance(pass, &workloads, may_decide)?;

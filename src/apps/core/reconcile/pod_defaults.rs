@@ -2,15 +2,17 @@
 //!
 //! They are stored in the Release, so an upgrade of the platform restarts nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use bko_base::dns;
+use bko_workload::fields::MetadataExt as _;
 use bko_workload::pod;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 
 use super::context::{Pass, Step, label};
 use super::volumes;
-use crate::api::{EPHEMERAL_STORAGE, PodDefaults, Process, Release, ReleaseSpec, TEMPORARY_SIZE, label};
+use crate::api::{EPHEMERAL_STORAGE, PodDefaults, Process, Release, ReleaseSpec, TEMPORARY_SIZE, annotation, label};
 use crate::mounts::inherited;
 use crate::render;
 
@@ -21,6 +23,41 @@ pub(super) fn read_pods(pass: &Pass<'_>) -> Step {
         !running.pod_defaults.contains_key(name) && needs_stable_name(pass, running, name, process)
     };
     if running.processes.iter().any(has_pod_name) { pass.pods().map(drop) } else { Ok(()) }
+}
+
+/// Notes on the App the pod's name of each server that is about to be stopped, and whose release gives it no host name.
+/// Under another name it would start without its data.
+pub(super) fn record_host_names(pass: &Pass<'_>, stopping: &BTreeSet<&str>) -> Step {
+    let Some(running) = pass.release(pass.status.target_release).map(|release| &release.spec) else { return Ok(()) };
+    for (name, process) in running.processes.iter().filter(|(name, _)| stopping.contains(name.as_str())) {
+        let has_name = process.hostname.is_some()
+            || running.pod_defaults.contains_key(name)
+            || recorded_name(pass, name).is_some();
+        if has_name || !needs_stable_name(pass, running, name, process) {
+            continue;
+        }
+        let Some(pod) = pod_name(pass.pods()?, name) else { continue };
+        let all = format!("{},{name}={pod}", pass.annotation(annotation::HOST_NAMES));
+        return Err(pass.change_app(|app| app.metadata.set_annotation(annotation::HOST_NAMES, all.trim_matches(','))));
+    }
+    Ok(())
+}
+
+/// Gives a pod the name that [`record_host_names`] has noted, unless its release decides that.
+pub(super) fn keep_host_name(pass: &Pass<'_>, pod: Option<&mut PodSpec>, release: &ReleaseSpec, name: &str) {
+    if let Some(pod) = pod.filter(|pod| pod.hostname.is_none() && !release.pod_defaults.contains_key(name)) {
+        pod.hostname = recorded_name(pass, name);
+    }
+}
+
+fn recorded_name(pass: &Pass<'_>, name: &str) -> Option<String> {
+    let mut all = pass.annotation(annotation::HOST_NAMES).split(',').filter_map(|pair| pair.split_once('='));
+    all.find(|(process, host)| *process == name && dns::is_label(host)).map(|(_, host)| host.to_owned())
+}
+
+fn pod_name(pods: &[Pod], name: &str) -> Option<String> {
+    let is_instance = |one: &&Pod| label(&one.metadata, label::PROCESS) == Some(name) && pod::phase(one) == "Running";
+    pods.iter().find(is_instance)?.metadata.name.clone().filter(|name| dns::is_label(name))
 }
 
 /// Completes a release that has all else.
@@ -76,12 +113,9 @@ fn present_name(pass: &Pass<'_>, name: &str) -> Option<String> {
         let given = release.spec.processes.get(name)?.hostname.as_ref();
         given.or(release.spec.pod_defaults.get(name)?.hostname.as_ref()).cloned()
     });
-    recorded.or_else(|| {
+    recorded.or_else(|| recorded_name(pass, name)).or_else(|| {
         let running = &pass.release(pass.status.target_release)?.spec;
         let had_data = needs_stable_name(pass, running, name, running.processes.get(name)?);
-        let is_instance =
-            |one: &&Pod| label(&one.metadata, label::PROCESS) == Some(name) && pod::phase(one) == "Running";
-        let instance = pass.observed.answers.pods.iter().flatten().find(is_instance).filter(|_| had_data)?;
-        instance.metadata.name.clone().filter(|name| bko_base::dns::is_label(name))
+        pod_name(pass.observed.answers.pods.as_deref()?, name).filter(|_| had_data)
     })
 }

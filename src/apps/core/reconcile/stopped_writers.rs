@@ -26,7 +26,7 @@ pub(super) struct Stops<'a> {
     /// The volumes that are being read.
     volumes: Vec<&'a str>,
     /// The process types that write to them.
-    writers: BTreeSet<&'a str>,
+    pub(super) writers: BTreeSet<&'a str>,
     /// Whether a stop has ended a moment ago.
     is_recent: bool,
     /// A mounted volume that lacks its data after the loss of its disk.
@@ -78,8 +78,12 @@ impl<'a> Stops<'a> {
     }
 
     /// Whether a new release must wait. Without instances, its rollout would succeed whatever its image does.
+    /// One that mounts no lost volume goes on, since it may have a restored copy in its place.
     pub(super) fn hold_release(&self, pass: &Pass<'_>) -> bool {
-        !self.writers.is_empty() && pass.coming_release().is_some()
+        let Some(coming) = pass.coming_release().filter(|_| !self.writers.is_empty()) else { return false };
+        let mounts = Vec::from_iter(coming.spec.processes.values().flat_map(|process| &process.volumes));
+        let mut lost = pass.observed.volumes.iter().filter(|volume| lost_volumes::awaited(volume).is_some());
+        !self.volumes.is_empty() || lost.any(|volume| mounts.iter().any(|mount| mount.name == volume.metadata.name()))
     }
 
     /// Takes the instances and the scheduled runs of the writers out of the wanted workloads.

@@ -88,3 +88,21 @@ fn a_server_of_an_earlier_version_runs_on_and_then_keeps_the_name_of_its_pod() {
     assert_eq!(world.status().live_release, Some(4));
     assert_eq!([pod(&world, "queue")["hostname"].take(), limit(&world, "queue")], ["shop-queue-abc-x", "2Gi"]);
 }
+
+#[test]
+fn a_server_of_an_earlier_version_keeps_the_name_of_its_pod_through_a_backup() {
+    let mut world = with_queue(json!({}), mounting("/data"));
+    world.edit(json!({"volumes": {"data": {"stopForBackup": true}}}));
+    world.observed.releases[0].spec.pod_defaults.clear();
+    world.run();
+    let metadata = json!({"name": "shop-queue-abc-x", "labels": {label::PROCESS: "queue"}});
+    let instance = json!({"metadata": metadata, "status": {"phase": "Running"}});
+    world.observed.answers.pods = Some(vec![bko_base::json::from_value(&instance).unwrap()]);
+    super::stopped_writers::ask(&mut world, true);
+    world.observed.answers.pods = None;
+    super::stopped_writers::ask(&mut world, false);
+    world.run();
+    assert_eq!(json!([pod(&world, "queue")["hostname"], world.status().live_release]), json!(["shop-queue-abc-x", 1]));
+    restart(&mut world, "1");
+    assert_eq!([pod(&world, "queue")["hostname"].take(), limit(&world, "queue")], ["shop-queue-abc-x", "2Gi"]);
+}

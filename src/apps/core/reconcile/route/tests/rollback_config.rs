@@ -67,7 +67,11 @@ fn the_choice_to_restore_does_not_cover_a_later_rotation() {
 #[test]
 fn a_rotation_after_a_refused_deploy_is_released_and_outlasts_the_discard() {
     let lacking = json!({"processes": {"web": {"volumes": [{"name": "missing", "path": "/data"}]}}});
-    for (spec, reason) in [(lacking, "VolumeMissing"), (json!({"rollout": {"watch": "1h"}}), "InvalidSpec")] {
+    for (spec, reason) in [
+        (lacking, "VolumeMissing"),
+        (json!({"rollout": {"watch": "1h"}}), "InvalidSpec"),
+        (json!({"bindings": [{"kind": "Postgres", "name": "missing"}]}), "AddonMissing"),
+    ] {
         let mut world = World::running(json!({}));
         world.configure("KEY", Some("leaked"));
         world.edit(json!({"image": image("2")}));

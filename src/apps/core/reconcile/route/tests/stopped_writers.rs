@@ -17,7 +17,7 @@ fn stopped() -> World {
 }
 
 /// What the backup writes.
-fn ask(world: &mut World, stops: bool) {
+pub(super) fn ask(world: &mut World, stops: bool) {
     let mut volume = json!(*world.observed.volumes[0]);
     let now = Timestamp::from_second(world.second).unwrap();
     let asked = bko_base::condition::new(STOPPED_FOR_BACKUP, stops, STOPPED_FOR_BACKUP, "", None, now);

@@ -161,6 +161,17 @@ fn a_wiped_volume_keeps_its_disk_if_that_comes_back_or_is_accepted() {
 }
 
 #[test]
+fn a_wiped_volume_holds_only_a_release_that_mounts_it() {
+    let mut world = bound();
+    wipe(&mut world, Some("DiskWiped"));
+    world.configure("A", Some("1"));
+    assert_eq!(world.status().live_release, Some(1));
+    world.edit(json!({"processes": {"web": {"volumes": []}}}));
+    world.run();
+    assert_eq!((world.replicas(), world.outcome()), (1, ("Running", 3)));
+}
+
+#[test]
 fn a_volume_without_backups_may_be_wiped() {
     let mut world = bound();
     world.edit_volume(json!({"spec": {"backups": {"enabled": false}}}));

@@ -49,7 +49,7 @@ impl Marks {
 
     fn mark(&mut self, name: &str, folder: &Path, now: Timestamp) -> io::Result<Mark> {
         let marker = folder.join(MARKER);
-        let since = if let Some(since) = read(&marker, now) {
+        let since = if let Some(since) = read(&marker, name, now) {
             since
         } else {
             let Some(oldest) = oldest_entry(folder)? else { return Ok(Mark::Absent) };
@@ -60,7 +60,7 @@ impl Marks {
                 None if now.duration_since(oldest).abs() < FIRST_MARK_DELAY => return Ok(Mark::Absent),
                 None => oldest,
             };
-            write(&marker, since)?;
+            write(&marker, name, since)?;
             since
         };
         self.0.insert(name.to_owned(), Seen { since, at: now });
@@ -74,25 +74,27 @@ fn is_volume(folder: &str) -> bool {
         if namespace.starts_with(&project::namespace("")) && claim.starts_with(&project::claim("")))
 }
 
-/// The time in a marker. The app may have put a link or a pipe in its place.
-fn read(marker: &Path, now: Timestamp) -> Option<Timestamp> {
+/// The time in the marker of the folder `name`. The app may have put a link, a pipe or the marker of another volume in
+/// its place.
+fn read(marker: &Path, name: &str, now: Timestamp) -> Option<Timestamp> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(marker, flags, Mode::empty()).ok()?);
     let modified = file.metadata().ok().filter(fs::Metadata::is_file)?.modified().ok()?;
-    let since = io::read_to_string((&file).take(64)).ok()?.trim().parse().ok()?;
+    let text = io::read_to_string((&file).take(512)).ok()?;
+    let since = text.trim().strip_suffix(name)?.trim().parse().ok()?;
     if now.duration_since(Timestamp::try_from(modified).ok()?) > TOUCH_INTERVAL {
         // Unlike setting the time, this needs no capability after the app has taken the file over.
         let writable = rustix::fs::open(marker, flags | OFlags::WRONLY, Mode::empty()).map(File::from);
-        let _ = writable.map(|mut file| writeln!(file, "{since}"));
+        let _ = writable.map(|mut file| file.write_all(text.as_bytes()));
     }
     Some(since)
 }
 
-fn write(marker: &Path, since: Timestamp) -> io::Result<()> {
+fn write(marker: &Path, name: &str, since: Timestamp) -> io::Result<()> {
     // What is there is unreadable, as after a full disk. `create_new` follows no link.
     let _ = fs::remove_file(marker);
     let mut file = File::create_new(marker)?;
-    file.write_all(format!("{since}\n").as_bytes())?;
+    file.write_all(format!("{since} {name}\n").as_bytes())?;
     file.sync_all()
 }
 
@@ -156,6 +158,16 @@ mod tests {
         fs::remove_file(folder.join(MARKER)).unwrap();
         assert_eq!((mark_in(&mut marks, root.path(), 20), folder.join(MARKER).exists()), (first, false));
         assert_eq!((mark_in(&mut marks, root.path(), 400), folder.join(MARKER).exists()), (first, true));
+    }
+
+    #[test]
+    fn the_marker_of_a_newer_volume_that_is_copied_in_does_not_count() {
+        let ((root, folder), mut marks) = (volume_with_a_file(), Marks::default());
+        let first = mark_in(&mut marks, root.path(), 10);
+        let later = Timestamp::now() + SignedDuration::from_secs(15);
+        write(&folder.join(MARKER), "pvc-2_app-shop_vol-copy", later).unwrap();
+        assert_eq!(mark_in(&mut marks, root.path(), 20), first);
+        assert_eq!(mark_in(&mut Marks::default(), root.path(), 30), first);
     }
 
     #[test]

@@ -25,6 +25,7 @@ const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// How much later than the controller Kubernetes ends a Job that reads for too long.
 const DEADLINE_MARGIN_SECONDS: i64 = 30;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RUN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether the backups of this source stop its writers.
 pub(super) fn must_stop(pass: &BackupPass<'_>) -> bool {
@@ -52,6 +53,12 @@ pub(super) fn stop(pass: &mut BackupPass<'_>, site: &Site) -> Result<Option<Stri
         let status = pass.observed.app.as_ref().and_then(|app| app.status.as_ref());
         if status.is_some_and(|it| it.rolling_since.is_some() || it.phase == Some(AppPhase::Releasing)) {
             return Ok(Some("waiting for the app's release to finish".into()));
+        }
+        // Nothing stops a run or a shell, so the app would be down for as long as that lasts.
+        let is_instance = |pod: &Pod| pod.metadata.owner_references.iter().flatten().any(|it| it.kind == "ReplicaSet");
+        if let Some(run) = writers(pass, site).find(|pod| !is_instance(pod)) {
+            pass.again(RUN_POLL_INTERVAL);
+            return Ok(Some(format!("waiting for the pod {} to end", run.metadata.name())));
         }
         renew(pass);
         return Ok(Some("stopping the processes that write to the volume".into()));
@@ -109,15 +116,18 @@ fn age(pass: &BackupPass<'_>) -> Option<SignedDuration> {
     backup_stop::asked_at(&pass.source.conditions).map(|time| pass.now.duration_since(time))
 }
 
-/// The name of a pod that can write to the volume. A pod that is terminating still can.
 fn writer<'a>(pass: &BackupPass<'_>, site: &'a Site) -> Option<&'a str> {
-    let claim = pass.source.claim()?;
-    let is_writer = |pod: &&Pod| {
+    writers(pass, site).next().map(|pod| pod.metadata.name())
+}
+
+/// The pods that can write to the volume. A pod that is terminating still can.
+fn writers<'a>(pass: &BackupPass<'_>, site: &'a Site) -> impl Iterator<Item = &'a Pod> + use<'a> {
+    let claim = pass.source.claim().unwrap_or_default();
+    site.pods.iter().filter(move |pod| {
         let has_ended = matches!(bko_workload::pod::phase(pod), "Succeeded" | "Failed");
         let is_ours = pod.metadata.label(label::DATA).is_some();
         !has_ended && !is_ours && pod.spec.as_ref().is_some_and(|spec| writes_to(spec, &claim))
-    };
-    site.pods.iter().find(is_writer).map(|pod| pod.metadata.name())
+    })
 }
 
 fn writes_to(pod: &PodSpec, claim: &str) -> bool {

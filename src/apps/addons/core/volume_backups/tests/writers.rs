@@ -11,7 +11,10 @@ use crate::names::BACKUP_NAMESPACE as TRUSTED;
 fn pod(name: &str, read_only: bool) -> Pod {
     let containers = json!([{"name": name, "volumeMounts": [{"name": "v", "mountPath": "/d", "readOnly": read_only}]}]);
     let volumes = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "vol-data"}}]);
-    read(&json!({"metadata": {"name": name}, "spec": {"containers": containers, "volumes": volumes}}))
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name});
+    read(
+        &json!({"metadata": {"name": name, "ownerReferences": [owner]}, "spec": {"containers": containers, "volumes": volumes}}),
+    )
 }
 
 fn set_app(world: &mut World, status: Value) {
@@ -88,6 +91,19 @@ fn a_rollout_is_not_interrupted() {
     world.run(TRUSTED);
     assert!(!is_stopped(&world) && world.all("Job", PROJECT).is_empty());
     set_app(&mut world, json!({}));
+    world.settle();
+    assert!(is_stopped(&world));
+}
+
+#[test]
+fn the_instances_run_on_until_a_one_off_command_has_ended() {
+    let (mut world, mut run) = (requested(), pod("run", false));
+    run.metadata.owner_references = None;
+    world.site.pods.push(run);
+    world.run(TRUSTED);
+    world.wait(20);
+    assert!(!is_stopped(&world) && world.all("Job", PROJECT).is_empty());
+    world.site.pods.pop();
     world.settle();
     assert!(is_stopped(&world));
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, bail};
 use bko_apps_addons_core::dump::job::{NO_BACKUP, Order, Report};
-use bko_apps_addons_core::dump::{About, DUMP};
+use bko_apps_addons_core::dump::{About, DUMP, Proof};
 use bko_apps_addons_core::job_failure::{Failure, Reason};
 use bko_backup::{Backup, Record, State};
 use serde::{Deserialize, Serialize};
@@ -43,8 +43,8 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let place = job.place()?;
     let backups = place.backups().await?;
     let dumped = backups.iter().find(|backup| fits(backup, &job.order)).map(|backup| backup.created);
-    let with_rows = newest_with_rows(&backups, &job.order);
-    let Source::Dump { remark } = gather::for_restore(job, dumped, with_rows.clone()).await? else { return Ok(None) };
+    let others = Others::of(&backups, &job.order);
+    let Source::Dump { remark } = gather::for_restore(job, dumped, others.clone()).await? else { return Ok(None) };
     let (record, warning) = match (choose(&backups, &job.order), &remark) {
         (Err(_), Some(remark)) if is_empty(&backups) => bail!("{remark}, and there is no dump"),
         (Err(mut failure), Some(remark)) => {
@@ -63,8 +63,10 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     let bytes = copied.map_err(|error| Failure::from_error(error.as_ref()).of_backup(&name))?.size;
     let hint = (!about.is_proved && !job.order.skips_errors).then(|| ways_out(&backups, &name, &job.order));
     let mut report = Report { name, bytes, proof: about.proof, warning, ..Report::default() };
-    if let Some(other) = with_rows.filter(|_| report.proof.rows == 0) {
-        warn(&mut report, format!("that backup has no rows, but {other}"));
+    report.lacks_later_data =
+        remark.is_some() || backups.iter().find(|it| fits(it, &job.order)).is_some_and(|it| it.name != record.name);
+    if let Some(fuller) = others.fuller_than(report.proof.rows) {
+        warn(&mut report, format!("that backup has {fuller}"));
     }
     if let Some(remark) = remark {
         warn(&mut report, format!("{remark}, so the database has the rows of that dump"));
@@ -72,13 +74,28 @@ async fn fetch(job: &Job<'_>) -> anyhow::Result<Option<Chosen>> {
     Ok(Some(Chosen { report, settings: about.settings, hint }))
 }
 
-/// Names the newest dump that has rows, for a restore that names no backup and turns out to be empty.
-fn newest_with_rows(backups: &[Backup], order: &Order) -> Option<String> {
-    backups.iter().filter(|backup| order.name.is_none() && fits(backup, order)).find_map(|backup| {
-        let (name, proof) = (short(&backup.name), About::parse(&backup.record()?.about).ok()?.proof);
-        (proof.rows > 0)
-            .then(|| format!("the backup {name} has {}, and `--backup {name}` restores it", proof.contents()))
-    })
+/// The dumps that a restore could have taken, the newest first. There are none if it names a backup.
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct Others(Vec<(String, Proof)>);
+
+impl Others {
+    fn of(backups: &[Backup], order: &Order) -> Self {
+        let fitting = backups.iter().filter(|backup| order.name.is_none() && fits(backup, order));
+        let proof = |backup: &Backup| Some(About::parse(&backup.record()?.about).ok()?.proof);
+        Self(fitting.filter_map(|backup| Some((short(&backup.name).to_owned(), proof(backup)?))).collect())
+    }
+
+    /// Completes "the database has", if it seems to have been emptied since one of these dumps.
+    pub(crate) fn fuller_than(&self, rows: u64) -> Option<String> {
+        let (name, proof) = self.0.iter().find(|(_, proof)| seems_emptied(rows, proof.rows))?;
+        let own = if rows == 0 { "no rows" } else { "few rows" };
+        Some(format!("{own}, but the backup {name} has {}, and `--backup {name}` restores it", proof.contents()))
+    }
+}
+
+/// Whether a store has lost most of what it had. One that starts over soon has a little, such as a table of migrations.
+pub(crate) fn seems_emptied(count: u64, earlier: u64) -> bool {
+    count.saturating_mul(2) < earlier
 }
 
 fn short(file: &str) -> &str {
@@ -159,4 +176,19 @@ fn ways_out(backups: &[Backup], name: &str, order: &Order) -> String {
     };
     let other = proved(backups).next().map(|proved| format!(", or {take} {proved}, which is verified"));
     format!("the backup is not verified; {skip} to recover as much as possible{}", other.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_database_that_has_started_over_names_the_newest_dump_from_before() {
+        let dump = |name: &str, rows| (name.to_owned(), Proof { tables: 2, rows, ..Proof::default() });
+        let others = Others(vec![dump("c", 12), dump("b", 77), dump("a", 90)]);
+        let want = "few rows, but the backup b has 2 tables with 77 rows, and `--backup b` restores it";
+        assert_eq!(others.fuller_than(12).as_deref(), Some(want));
+        assert!(others.fuller_than(0).unwrap().starts_with("no rows, but the backup c has"));
+        assert_eq!(others.fuller_than(60), None);
+    }
 }

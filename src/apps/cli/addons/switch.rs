@@ -20,8 +20,8 @@ pub(super) struct SwitchArgs {
     /// Then switch the app to the new database, in one release. The original database is kept
     #[arg(long, conflicts_with = "no_wait")]
     pub(super) switch: bool,
-    /// Switch even if the backups reach only an earlier time than --to
-    #[arg(long, requires_all = ["switch", "to"])]
+    /// Switch even if the restore falls short of --to, or of the newest backed-up data
+    #[arg(long, requires = "switch")]
     pub(super) allow_earlier: bool,
 }
 

@@ -16,6 +16,7 @@ use super::notes::{Earlier, Fetched, Taken};
 use super::segment::{self, LONGEST_PIECE};
 use super::settings::{self, Settings};
 use super::survey::survey;
+use crate::fetch::Others;
 use crate::job::Job;
 use crate::scratch::{lacks_room, size};
 use crate::space::{self, Priority};
@@ -77,12 +78,8 @@ async fn arrival(job: &Job<'_>, place: &Place, base: &Base) -> anyhow::Result<St
 }
 
 /// For the step `fetch`: takes the log if the order allows that, and if it comes as close to the wanted time as the dump
-/// of the time `dumped`. `with_rows` names a dump that is not empty.
-pub(crate) async fn for_restore(
-    job: &Job<'_>,
-    dumped: Option<Timestamp>,
-    with_rows: Option<String>,
-) -> anyhow::Result<Source> {
+/// of the time `dumped`.
+pub(crate) async fn for_restore(job: &Job<'_>, dumped: Option<Timestamp>, others: Others) -> anyhow::Result<Source> {
     if job.order.log.is_none() || job.order.name.is_some() {
         return Ok(Source::Dump { remark: None });
     }
@@ -107,11 +104,12 @@ pub(crate) async fn for_restore(
     let later = later.map(|later| {
         format!("the write-ahead log continues to {later}, but only after a gap that no base backup covers")
     });
-    let predecessor = stored.predecessor_until(&base).map(|until| {
+    let predecessor = stored.predecessor_until(&base).filter(|_| wanted.is_none()).map(|until| {
         format!("the log of an earlier server of this name reaches {until:.0}, and `--to {until:.0}` restores it")
     });
-    let if_empty = predecessor.into_iter().chain(with_rows).collect();
-    Fetched { base, end, until, warnings: unproved.into_iter().chain(later).collect(), if_empty }.write(job)?;
+    let lacks_later_data = later.is_some();
+    let warnings = unproved.into_iter().chain(later).chain(predecessor).collect();
+    Fetched { base, end, until, warnings, lacks_later_data, others }.write(job)?;
     Ok(Source::Log)
 }
 

@@ -62,8 +62,10 @@ pub(super) struct Fetched {
     /// The time that it reaches.
     pub(super) until: Timestamp,
     pub(super) warnings: Vec<String>,
-    /// Where older data is, in case this log leads to a database without rows.
-    pub(super) if_empty: Vec<String>,
+    /// Whether the log continues after a gap.
+    pub(super) lacks_later_data: bool,
+    /// In case this log leads to a database that was emptied.
+    pub(super) others: crate::fetch::Others,
 }
 
 impl Fetched {

@@ -46,7 +46,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
 }
 
 fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Chosen> {
-    let (Fetched { base, end, until, mut warnings, if_empty }, wanted) = (fetched, job.order.not_after);
+    let (Fetched { base, end, until, mut warnings, lacks_later_data, others }, wanted) = (fetched, job.order.not_after);
     let (file, recipients) = (job.file(), [job.identity()?.recipient()]);
     let recovery = Recovery { job, base: &base, file: &file, taken: None };
     let work = |database: &Database| {
@@ -54,8 +54,8 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
         anyhow::Ok((taken, emptied(database)?))
     };
     let ((taken, emptied), is_passed) = recovery.at(wanted, end, work)?;
-    if taken.counts.proof(taken.version).rows == 0 && !if_empty.is_empty() {
-        warnings.insert(0, format!("the restored database has no rows, but {}", if_empty.join("; ")));
+    if let Some(fuller) = others.fuller_than(taken.counts.proof(taken.version).rows) {
+        warnings.insert(0, format!("the restored database has {fuller}"));
     }
     warnings.extend(emptied);
     let instant = wanted.filter(|wanted| is_passed || *wanted <= until).unwrap_or(until);
@@ -68,6 +68,7 @@ fn dump(job: &Job<'_>, output: &Job<'_>, fetched: Fetched) -> anyhow::Result<Cho
         proof: taken.counts.proof(taken.version),
         warning: Some(warnings.join("; ")).filter(|warning| !warning.is_empty()),
         instant: Some(instant),
+        lacks_later_data,
         ..Report::default()
     };
     Ok(Chosen { report, settings: Some(taken.settings), hint: (!job.order.skips_errors).then(|| SKIP.into()) })

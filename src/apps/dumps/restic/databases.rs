@@ -1,11 +1,14 @@
 //! Recognises the data folder of a database server, whose files are consistent only if nothing writes to them.
 //!
-//! In: a volume. Out: the name of the first such server. IO: lists folders.
+//! In: a volume. Out: the first such server that has written lately. IO: lists folders.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
+use std::time::SystemTime;
+
+use bko_base::printable;
 
 /// Each program, with entries that its data folder has side by side. One name alone may be a visitor's upload.
 const SIGNATURES: [(&str, [&str; 2]); 13] = [
@@ -24,21 +27,26 @@ const SIGNATURES: [(&str, [&str; 2]); 13] = [
     ("Neo4j", ["neostore", "neostore.nodestore.db"]),
 ];
 
-/// A database server that has its files anywhere below `volume`. What cannot be read is skipped: restic reports it.
-pub(super) fn find(volume: &Path) -> Option<&'static str> {
-    let mut folders = vec![volume.to_owned()];
-    while let Some(folder) = folders.pop() {
-        let mut names = BTreeSet::new();
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                folders.push(entry.path());
-            }
-            names.insert(entry.file_name());
+/// Names a database anywhere below `volume` in which a file has changed `since` that time. One that nothing writes to,
+/// such as a user's upload, can be read as it is. What cannot be read is skipped: restic reports it.
+pub(super) fn find(volume: &Path, since: SystemTime) -> Option<String> {
+    let mut folders = vec![(volume.to_owned(), None::<String>)];
+    while let Some((folder, outer)) = folders.pop() {
+        let entries = Vec::from_iter(fs::read_dir(&folder).into_iter().flatten().flatten());
+        let names = BTreeSet::from_iter(entries.iter().map(fs::DirEntry::file_name));
+        let database = outer.or_else(|| {
+            let (program, _) =
+                SIGNATURES.iter().find(|(_, all)| all.iter().all(|name| names.contains(OsStr::new(name))))?;
+            let path = folder.strip_prefix(volume).ok()?.to_string_lossy();
+            Some(format!("{program} in /{}", printable::line(&path, 100)))
+        });
+        let has_changed =
+            |entry: &fs::DirEntry| entry.metadata().and_then(|it| it.modified()).is_ok_and(|at| at >= since);
+        if database.is_some() && entries.iter().any(has_changed) {
+            return database;
         }
-        let found = SIGNATURES.iter().find(|(_, entries)| entries.iter().all(|name| names.contains(OsStr::new(name))));
-        if let Some((program, _)) = found {
-            return Some(program);
-        }
+        let inner = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        folders.extend(inner.map(|entry| (entry.path(), database.clone())));
     }
     None
 }
@@ -50,9 +58,9 @@ mod tests {
     #[test]
     fn a_data_folder_is_found_at_any_depth_and_a_single_name_is_none() {
         for (files, expected) in [
-            (["18/docker/PG_VERSION", "18/docker/global/pg_control"], Some("PostgreSQL")),
-            (["ibdata1", "mysql/db.opt"], Some("MySQL or MariaDB")),
-            (["db/WiredTiger", "db/WiredTiger.turtle"], Some("MongoDB")),
+            (["18/docker/PG_VERSION", "18/docker/global/pg_control"], Some("PostgreSQL in /18/docker")),
+            (["ibdata1", "mysql/db.opt"], Some("MySQL or MariaDB in /")),
+            (["db/WiredTiger", "db/WiredTiger.turtle"], Some("MongoDB in /db")),
             (["uploads/PG_VERSION", "global/site.css"], None),
         ] {
             let volume = tempfile::tempdir().unwrap();
@@ -60,7 +68,11 @@ mod tests {
                 fs::create_dir_all(file.parent().unwrap()).unwrap();
                 fs::write(file, "").unwrap();
             }
-            assert_eq!(find(volume.path()), expected, "{files:?}");
+            assert_eq!(find(volume.path(), SystemTime::UNIX_EPOCH).as_deref(), expected, "{files:?}");
+            let later = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1 << 32);
+            assert_eq!(find(volume.path(), later), None, "nothing writes to {files:?}");
+            fs::File::open(volume.path().join(files[1])).unwrap().set_modified(later).unwrap();
+            assert_eq!(find(volume.path(), later).as_deref(), expected, "{files:?}");
         }
     }
 }

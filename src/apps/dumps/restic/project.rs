@@ -4,7 +4,7 @@ use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, bail, ensure};
 use bko_apps_addons_core::job_failure::{Failure, Reason};
@@ -95,12 +95,18 @@ pub(super) fn save(job: &Job<'_>) -> anyhow::Result<()> {
     link.tell(snapshot(job, &restic, parent.ok().flatten()))
 }
 
+/// A database whose files have not changed for so long is read without stopping its processes.
+const IDLE_DATABASE: Duration = Duration::from_hours(1);
+
 fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Result<Done> {
     let data = job.root.join(Kind::Volume.entry());
     let top = fs::metadata(&data).context("cannot read the volume")?;
-    if let Some(program) = job.order.is_live.then(|| databases::find(&data)).flatten() {
-        bail!(Failure::new(Reason::RunningDatabase, format!("the volume has the files of {program}")));
-    }
+    let quiet_since = SystemTime::now() - IDLE_DATABASE;
+    let refuse_running_database = || match job.order.is_live.then(|| databases::find(&data, quiet_since)).flatten() {
+        Some(found) => Err(Failure::new(Reason::RunningDatabase, format!("the volume has the files of {found}"))),
+        None => Ok(()),
+    };
+    refuse_running_database()?;
     let excluded = NO_DATA.map(|name| format!("--exclude={}", data.join(name).display()));
     let parent = parent.map_or("--force".into(), |parent| format!("--parent={}", parent.saved.snapshot));
     let databases = Databases::copy(&data, job.scratch).context("cannot write to the Job's disk")?;
@@ -108,6 +114,8 @@ fn snapshot(job: &Job<'_>, restic: &Restic, parent: Option<About>) -> anyhow::Re
     let mut arguments = Vec::from_iter(excluded.iter().chain([&parent]).map(String::as_str));
     arguments.extend(sqlite.as_ref().map(|copies| copies.folder.as_str()));
     let (mut saved, left_out) = restic.patiently(|| restic.save_folder(job.root, &arguments))?;
+    // An idle database may have been written to while it was read.
+    refuse_running_database()?;
     if let Some(copies) = &sqlite {
         saved.contents.count = saved.contents.count.saturating_sub(copies.contents.count);
         saved.contents.bytes = saved.contents.bytes.saturating_sub(copies.contents.bytes);

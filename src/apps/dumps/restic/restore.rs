@@ -10,6 +10,7 @@ use super::bucket::Bucket;
 use super::job::{Job, MARKER, encode, partly_restored};
 use super::objects;
 use super::rclone::Rclone;
+use crate::fetch::seems_emptied;
 use crate::job::Hashed;
 
 const KEPT: &str = "data already exists, and was left unchanged";
@@ -120,19 +121,19 @@ fn choose(backups: &[Backup], order: &Order) -> anyhow::Result<Chosen> {
     };
     let about = About::parse(&record.about).map_err(|why| anyhow!("the backup {name} cannot be used: {why}"))?;
     let (contents, unproved) = (about.saved.contents, warning.clone().filter(|_| !about.proved));
-    let emptied = (contents.count == 0 && order.name.is_none()).then(|| older_with_data(backups, backup, order.kind));
+    let emptied = order.name.is_none().then(|| fuller(backups, backup, contents.count, order.kind));
     let warning = warning.into_iter().chain(emptied.flatten()).reduce(|first, next| format!("{first}; {next}"));
     let report = Report { name, contents, added: about.added, warning, unproved, ..Report::default() };
     Ok((about, report))
 }
 
-/// For a backup that is empty: the newest one before it that is not.
-fn older_with_data(backups: &[Backup], empty: &Backup, kind: Kind) -> Option<String> {
-    backups.iter().filter(|backup| backup.created < empty.created).find_map(|backup| {
+/// For a backup with `count` files or keys that seems to be of an emptied store: the newest one from before.
+fn fuller(backups: &[Backup], chosen: &Backup, count: u64, kind: Kind) -> Option<String> {
+    backups.iter().filter(|backup| backup.created < chosen.created).find_map(|backup| {
         let (name, contents) = (short(backup), About::parse(&backup.record()?.about).ok()?.saved.contents);
-        (contents.count > 0).then(|| {
-            let described = contents.describe(kind);
-            format!("that backup is empty, but the older backup {name} has {described}; `--backup {name}` restores it")
+        seems_emptied(count, contents.count).then(|| {
+            let (own, described) = (if count == 0 { "is empty" } else { "has little" }, contents.describe(kind));
+            format!("that backup {own}, but the older backup {name} has {described}; `--backup {name}` restores it")
         })
     })
 }
@@ -164,6 +165,11 @@ mod tests {
         let want = "that backup is empty, but the older backup 2 has 7 files with 9 bytes; `--backup 2` restores it";
         assert_eq!(warning(Order { keeps_data: true, ..Order::default() }).unwrap(), want);
         assert_eq!(warning(Order { name: Some("4".into()), ..Order::default() }), None);
+        if let State::Good(record) = &mut all[0].state {
+            record.about["contents"] = json!({"count": 1, "bytes": 1});
+        }
+        let warning = choose(&all, &Order::default()).unwrap().1.warning;
+        assert_eq!(warning, Some(want.replace("is empty", "has little")));
     }
 
     #[test]

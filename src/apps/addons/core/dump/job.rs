@@ -132,4 +132,7 @@ pub struct Report {
     /// For a restore that has replayed the log: the time that the database has returned to. `name` is then the base.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instant: Option<Timestamp>,
+    /// For a restore: whether the place has later data that it could not use. The warning says which.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_later_data: bool,
 }

@@ -243,6 +243,14 @@ fn a_restore_that_falls_short_names_the_time_that_it_has_reached() {
         world.end("dump-", 0, &json!(Report { name: name.into(), instant, ..Report::default() }).to_string());
         world.says("RestoredEarlier", "Restored", &format!("the backups reach only {reached}, not {BEGIN}"));
     }
+    let mut world = World::running(json!({"recovery": {"from": "old"}}), true);
+    let report = Report { name: "20200301-020000".into(), lacks_later_data: true, ..Report::default() };
+    world.end("dump-", 0, &json!(report).to_string());
+    world.says(
+        "RestoredEarlier",
+        "Restored",
+        &format!("the restore reaches only {reached}, and the backups go further"),
+    );
 }
 
 #[test]

@@ -214,10 +214,15 @@ fn is_retry_due(job: &ObservedJob<'_>, status: &PostgresStatus) -> bool {
     is_shown && job.age() > RETRY_INTERVAL && job.failed_for() > RETRY_DELAY
 }
 
-/// Says which time was reached, if that is earlier than the one that was asked for.
+/// Says which time was reached, if that is earlier than the one that was asked for, or than the newest data.
 fn shortfall(report: &Report, order: &Order) -> Option<String> {
-    let (wanted, reached) = (order.not_after?, report.instant.or_else(|| dump::begun(&report.name))?);
-    (reached < wanted).then(|| format!("the backups reach only {reached}, not {wanted}"))
+    let reached = report.instant.or_else(|| dump::begun(&report.name))?;
+    match order.not_after {
+        Some(wanted) => (reached < wanted).then(|| format!("the backups reach only {reached}, not {wanted}")),
+        None => {
+            report.lacks_later_data.then(|| format!("the restore reaches only {reached}, and the backups go further"))
+        }
+    }
 }
 
 /// The message of the condition `Restored`: where the data came from, and how it differs from the original.

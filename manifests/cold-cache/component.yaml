@@ -52,7 +52,3 @@ values:
     max: 36500
     default: 7
     description: Days until an unfinished upload is removed
-safeDefaults:
-  s3.sharedKey:
-    was: true
-    effect: each project gets credentials for its own cold cache, so replace the bucket's key afterwards; daemons restart once they are idle

@@ -350,6 +350,10 @@ safeDefaults:
   snapshots.seedForks:
     was: true
     effect: untrusted builds start with an empty cache, and seeded forks are deleted after their builds; nothing else restarts
+  cold-cache-credentials:
+    when: {s3.sharedKey: false}
+    with: s3.bucket
+    effect: each project gets credentials for its own cold cache, so replace the bucket's key afterwards; daemons restart once they are idle
   daemon-keys:
     when: {identity.dataPath: project, certs.mode: self}
     effect: each daemon gets its own server key; daemons restart once they are idle

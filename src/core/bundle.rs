@@ -100,6 +100,8 @@ pub struct DefaultChange {
     /// The values with which the change has an effect.
     #[serde(default)]
     pub when: BTreeMap<String, Value>,
+    /// A value that must not be empty for that.
+    pub with: Option<String>,
     /// What changes and what restarts, for the plan.
     pub effect: String,
 }

@@ -97,6 +97,16 @@ fn an_upgrade_switches_backups_on_and_says_so_once_unless_somebody_has_switched_
 }
 
 #[test]
+fn the_credentials_of_the_cold_cache_are_named_wherever_it_has_a_bucket() {
+    let bucket = ["s3.bucket=cache", "s3.credsSecret=key", "s3.lifecycle.enabled=false"];
+    for (set, is_named) in [(&[][..], false), (&bucket[..], true)] {
+        let values = Installation::earlier(&["server"]).resolve("default", set);
+        assert_eq!(named(&values).contains(&"cold-cache-credentials"), is_named, "{set:?}");
+        assert!(named(&values).contains(&"identity.dataPath"), "{set:?}");
+    }
+}
+
+#[test]
 fn an_upgrade_deletes_no_history_without_consent() {
     let values = Installation::earlier(&["apps", "apps-registry", "console"]).resolve("apps", &[]);
     let kept = values.earlier_defaults();

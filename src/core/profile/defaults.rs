@@ -23,7 +23,11 @@ pub fn kept_defaults(
         let unsafe_ones = component.safe_defaults.iter().map(|(name, change)| (name.clone(), change.was.clone()));
         Vec::from_iter(component.earlier_defaults.clone().into_iter().chain(unsafe_ones))
     };
-    let installed = bundle.components.values().filter(|component| has(&component.name));
+    // A component without templates leaves no trace in an export, so those that need it tell that it is there.
+    let is_needed =
+        |name: &String| bundle.components.values().any(|other| other.needs.contains(name) && has(&other.name));
+    let installed =
+        bundle.components.values().filter(|it| has(&it.name) || (it.files.is_empty() && is_needed(&it.name)));
     installed.flat_map(before_the_changes).chain(recorded.clone()).collect()
 }
 
@@ -100,7 +104,11 @@ impl Values {
             let entry = self.entries.get(name);
             let was_unsafe = kept.get(name).is_some_and(|was| *was != current_default(bundle, name));
             let is_set = entry.is_some_and(|entry| entry.source != Source::Default);
-            let applies = change.when.iter().all(|(name, value)| self.get(name) == Some(value));
+            let applies = change.when.iter().all(|(name, value)| self.get(name) == Some(value))
+                && change
+                    .with
+                    .iter()
+                    .all(|name| self.get(name).and_then(Value::as_str).is_some_and(|it| !it.is_empty()));
             if was_unsafe && !is_set && applies {
                 let value = entry.map(|entry| entry.value.clone());
                 self.safe_defaults.push(SafeDefault { name: name.clone(), value, effect: change.effect.clone() });

@@ -136,7 +136,7 @@ async fn supervise(
     for name in hidden {
         command.env_remove(name);
     }
-    command.env("PATH", local_images::wrap_clients(wrappers).await?);
+    command.env("PATH", local_images::wrap_clients(wrappers)?);
     let mut child = match command.args(arguments).envs(lease.variables()).spawn() {
         Ok(child) => child,
         Err(error) => return Ok(report_start_failure(&program.to_string_lossy(), error)),

@@ -210,9 +210,9 @@ fn greeting(info: &Info) -> String {
              caches: {storage}\n\nBuild with it, in any checkout (docker buildx or buildctl does the work):\n  \
              bko-install build{state} .\n\nOr with any client: ask for the daemon of a repository,\n  {call}/route \
              -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\nsave the response's clientCert as \
-             cert.pem and its clientKey as key.pem (if it has none, copy\nthose among the certificates), and build \
-             there:\n  docker buildx create --name shop --driver remote ENDPOINT \\\n    --driver-opt \
-             {options},cert=\"$PWD/cert.pem\",key=\"$PWD/key.pem\"\n  docker buildx \
+             cert.pem and its clientKey as key.pem (if it has none, copy\nthose among the certificates) in a \
+             folder $KEYS outside the checkout, and build:\n  docker buildx create --name shop --driver remote ENDPOINT \\\n    --driver-opt \
+             {options},cert=\"$KEYS/cert.pem\",key=\"$KEYS/key.pem\"\n  docker buildx \
              build --builder shop .\nand report that the build has finished, with the values from the response (the \
              daemon stays up until then):\n  {call}/complete -d \
              '{{\"key\":\"KEY\",\"buildId\":\"BUILD_ID\"}}'{bearer}\n\n{elsewhere}`bko-install ps{state}` shows \

@@ -2,16 +2,10 @@
 # Stands in for a Docker client on the PATH of `exec`'s command. `exec` sets the variables `bko_*` above these lines.
 #
 # A daemon cannot see Docker's images, so `FROM NAME` would pull whatever the registry has under that name. Before each
-# build, this writes a source policy for buildx: it denies the images that only Docker has, and pins those that the
-# command has built or pulled to their digests. The file `before` has Docker's images at the start.
+# build, this writes a source policy for buildx: it denies the images that only Docker has, and pins Docker's other
+# images to their digests. So a build uses the image that Docker would use, or fails.
 
-list_images() { "$bko_docker" image ls --digests --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}} {{.Digest}}'; }
-
-# When each image was last loaded or tagged. A build that is fully cached changes nothing else about its image.
-list_times() {
-    "$bko_docker" image ls --quiet --no-trunc |
-        xargs "$bko_docker" image inspect --format '{{.Id}}={{json .Metadata.LastTagTime}}'
-}
+list_images() { "$bko_docker" image ls --digests --no-trunc --format '{{.Repository}}:{{.Tag}} {{.Digest}}'; }
 
 # Sets `source` to the name by which BuildKit knows an image.
 set_source() {
@@ -29,16 +23,11 @@ add_rule() { rules="$rules${rules:+,}{\"selector\":{\"identifier\":\"$source\"},
 
 # Reads lines of `list_images`. An image has a digest if a registry has it, or if Docker stores it in containerd.
 add_rules() {
-    before=$(cat "$bko_folder/before" 2>/dev/null)
-    retagged=$(list_times 2>/dev/null </dev/null | grep -vxF -f "$bko_folder/before" 2>/dev/null)
-    while read -r name id digest; do
+    while read -r name digest; do
         case $name in '' | *[!a-zA-Z0-9._:/-]*) continue ;; esac
         set_source "$name"
         case $digest in
-        sha256:*)
-            case $retagged in *"$id="*) ;; *) case $before in *"$name $id $digest"*) continue ;; esac ;; esac
-            add_rule "\"action\":\"CONVERT\",\"updates\":{\"identifier\":\"$source@$digest\"}"
-            ;;
+        sha256:*) add_rule "\"action\":\"CONVERT\",\"updates\":{\"identifier\":\"$source@$digest\"}" ;;
         *) add_rule '"action":"DENY"' ;;
         esac
     done
@@ -65,16 +54,13 @@ write_policy() {
         images=$(cat "$bko_folder"/unpushed.* 2>/dev/null)
         note_tags "$@"
     }
+    # Docker too takes the registry's images then.
+    case " $* " in *' --pull '* | *' --pull=true '* | *' --pull=always '*) return ;; esac
     add_rules <<IMAGES
 $images
 IMAGES
     [ -z "$rules" ] || { echo "{\"rules\":[$rules]}" >"$bko_folder/policy.$$" && echo "$bko_folder/policy.$$"; }
 }
-
-if [ "$1" = --bko-list-images ]; then
-    { list_images && list_times; } >"$bko_folder/before" 2>/dev/null
-    exit 0
-fi
 
 # Every command of Compose may build. A policy of the user's own stays in force.
 case " ${bko_program##*/} $* " in

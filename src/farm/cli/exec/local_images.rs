@@ -2,38 +2,30 @@
 //! the command has just built.
 //!
 //! In: the command's `PATH`. Out: one that begins with wrappers of the Docker clients, which `docker.sh` explains.
-//! IO: a folder, and a listing of Docker's images.
+//! IO: a folder.
 #![expect(clippy::disallowed_methods, reason = "shell: finds programs, and writes their wrappers")]
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bko_base::shell::quote;
-use tokio::process::Command;
 
 const SCRIPT: &str = include_str!("docker.sh");
 const CLIENTS: [&str; 3] = ["docker", "docker-compose", "buildx"];
-/// An engine that takes longer has no images as far as the wrappers know, so they pin more images than they need to.
-const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The hint for a command that has failed, if one of its builds had a policy.
 pub(super) const ADVICE: &str = "if a build failed because an image was \"denied by policy\" or its digest was not \
     found: the farm cannot use an image that only your Docker has. Push it first, link the builds with `contexts` in a \
-    bake file, or remove it with `docker rmi` to use the registry's";
+    bake file, or build with --pull to use the registry's";
 
 /// Writes the wrappers into a new folder, and returns the `PATH` that has them first.
-pub(super) async fn wrap_clients(folder: &Path) -> Result<OsString> {
+pub(super) fn wrap_clients(folder: &Path) -> Result<OsString> {
     let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
     let failed = || format!("cannot write the wrappers of Docker's clients to \"{}\"", folder.display());
     write_wrappers(folder, &path).with_context(failed)?;
-    let mut list = Command::new("/bin/sh");
-    list.arg(folder.join("bin/docker")).arg("--bko-list-images").stdin(Stdio::null()).kill_on_drop(true);
-    let _ = tokio::time::timeout(LIST_TIMEOUT, list.output()).await;
     Ok(std::env::join_paths([folder.join("bin")].into_iter().chain(std::env::split_paths(&path)))?)
 }
 
@@ -69,11 +61,10 @@ mod tests {
 
     use super::*;
 
-    /// A client that lists the files `images` and `times`, and prints the policy of any other command.
+    /// A client that lists the file `images`, and prints the policy of any other command.
     const DOCKER: &str = r#"#!/bin/sh
         case "$1 $2" in
         'image ls') cat "${0%/*}/images" ;;
-        'image inspect') cat "${0%/*}/times" ;;
         *) cat "${EXPERIMENTAL_BUILDKIT_SOURCE_POLICY:-/dev/null}" ;;
         esac"#;
 
@@ -99,18 +90,15 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs grep and xargs; run make test"]
-    fn an_image_that_only_docker_has_is_denied_and_one_that_the_command_pushed_is_pinned() {
+    #[ignore = "needs cksum; run make test"]
+    fn an_image_that_only_docker_has_is_denied_and_its_others_are_pinned() {
         let home = workstation();
-        let pulled = "alpine:3 sha256:1 sha256:a\n<none>:<none> sha256:9 <none>\n";
-        fs::write(home.path().join("images"), pulled).unwrap();
-        fs::write(home.path().join("times"), "sha256:1=monday\n").unwrap();
-        rules(home.path(), "--bko-list-images");
+        fs::write(home.path().join("images"), "<none>:<none> <none>\n").unwrap();
         assert_eq!(rules(home.path(), "build ."), Value::Null);
         assert!(!has_restricted(&home.path().join("it's ours")));
 
-        let built = "base:latest sha256:2 <none>\nacme/base:1 sha256:2 <none>\nr.test:5000/a:1 sha256:3 sha256:b\n";
-        fs::write(home.path().join("images"), [pulled, built].concat()).unwrap();
+        fs::write(home.path().join("images"), "base:latest <none>\nacme/base:1 <none>\nr.test:5000/a:1 sha256:b\n")
+            .unwrap();
         let pinned = json!({
             "selector": {"identifier": "docker-image://r.test:5000/a:1"},
             "action": "CONVERT",
@@ -121,14 +109,11 @@ mod tests {
             assert_eq!(rules(home.path(), line), want, "{line}");
         }
         assert!(rules(home.path(), "push a").is_null() && has_restricted(&home.path().join("it's ours")));
-
-        fs::write(home.path().join("times"), "sha256:1=today\n").unwrap();
-        let reloaded = &rules(home.path(), "build .")[0]["updates"]["identifier"];
-        assert_eq!(reloaded, "docker-image://docker.io/library/alpine:3@sha256:a");
+        assert_eq!(rules(home.path(), "build --pull ."), Value::Null);
     }
 
     #[test]
-    #[ignore = "needs grep and xargs; run make test"]
+    #[ignore = "needs cksum; run make test"]
     fn without_an_engine_a_tag_is_denied_until_a_build_pushes_it() {
         let home = workstation();
         assert_eq!(rules(home.path(), "build -t acme/base ."), Value::Null);

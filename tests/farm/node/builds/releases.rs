@@ -94,6 +94,7 @@ async fn story(user: &User) -> Result<()> {
     })
     .await?;
     if let Some(before) = &app_before {
+        eventually("the cron job has the volume", async || user.step(&["report_has_the_volume"]).await).await?;
         let after = app_state(user, "is_followed").await?;
         ensure!(after == *before, "the upgrade has changed the app:\n{before}\n\n{after}");
     }

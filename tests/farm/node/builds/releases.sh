@@ -122,17 +122,23 @@ in_app() { kubectl -n app-hello "$@"; }
 
 report_runs() { in_app get pods -l shpyrd.io/process=report --field-selector status.phase=Running -o name | grep .; }
 
-# What the app is made of. An upgrade changes none of it.
+# What the app is made of. An upgrade changes none of this.
 app_state() {
     in_app get builds.shpyrd.io,releases.shpyrd.io -o name
     local specs='jsonpath={range .items[*]}{.kind} {.metadata.name} {.metadata.uid} {.spec}{"\n"}{end}'
-    in_app get deployments,cronjobs,services -o "$specs"
+    in_app get deployments,services -o "$specs"
+    # A cron job gains the app's volumes, with their node and their group.
+    in_app get cronjobs -o json | jq -c '.items[] | [.metadata.uid, .spec] | .[1].jobTemplate.spec.template.spec |= (
+        del(.affinity, .securityContext.fsGroup, .securityContext.fsGroupChangePolicy)
+        | del((.volumes, .containers[].volumeMounts)[]? | select(.name == "vol-data")))'
     in_app get jobs -l shpyrd.io/process=report -o "$specs"
     in_app get pods -l 'shpyrd.io/process in (web, worker, report)' --field-selector status.phase=Running -o name
     local route=(kubectl get 'ingresses,services' -n bko-apps-edge -l shpyrd.io/app=hello)
     "${route[@]}" -o "$specs"
     "${route[@]}" -o yaml | sed -n '/traefik[.]ingress/p'
 }
+
+report_has_the_volume() { in_app get cronjob hello-report -o 'jsonpath={..claimName}' | grep -x vol-data; }
 
 # A controller of 0.2.0 or later writes this at the end of a pass.
 is_followed() { in_app get apps.shpyrd.io hello -o 'jsonpath={.status.processes.report.schedule.running.name}' | grep .; }

@@ -135,6 +135,9 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     let read = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
     let mut plan = Plan::new(&read);
     let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), request.service, load);
+    if request.from.is_empty() {
+        folder.found.clone_from(&read);
+    }
     folder.list = request.list;
     folder.is_executable = request.is_executable;
     folder.is_standalone = request.is_standalone;

@@ -42,6 +42,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
         );
     }
     let dotenv = Dotenv::of(folder, &top.get("services"));
+    check_chosen_files(folder, &dotenv)?;
     let mut all = service::all(&files, folder, &dotenv);
     routes::assign(&mut all, &files, folder, &dotenv);
     if all.is_empty() {
@@ -87,6 +88,19 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     }
     rest(&files, false);
     Ok(())
+}
+
+/// Fails if `.env` makes Compose read other files than those that were found. They may close a port or add a login.
+fn check_chosen_files(folder: &Folder<'_>, dotenv: &Dotenv) -> Result<(), String> {
+    let listed = dotenv.get("COMPOSE_FILE").map_or("", |value| value.template.as_str());
+    let files = listed.split([':', ';']).map(|file| file.trim_start_matches("./"));
+    if listed.is_empty() || folder.found.is_empty() || files.eq(folder.found.iter().map(String::as_str)) {
+        return Ok(());
+    }
+    Err(format!(
+        "COMPOSE_FILE in .env chooses other files; pass each with --from, or if they are more than two, {}",
+        service::FLATTEN
+    ))
 }
 
 /// The service whose image is the app: the one that visitors reach, and of several one that is built here and uses

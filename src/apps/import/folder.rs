@@ -21,6 +21,8 @@ pub(super) type IsExecutable<'a> = &'a dyn Fn(&str) -> bool;
 pub(super) struct Folder<'a> {
     /// Which of several services is the app.
     pub(super) service: Option<&'a str>,
+    /// The files that are read because of their names. There are none if the user has chosen the files.
+    pub(super) found: Vec<String>,
     /// The top of a second Compose file, which overrides the first.
     pub(super) overriding: Option<Node<'a>>,
     pub(super) list: Option<List<'a>>,
@@ -49,6 +51,7 @@ impl<'a> Folder<'a> {
         let own = file.rfind('/').map_or("", |end| &file[..=end]);
         Self {
             service,
+            found: Vec::new(),
             overriding: None,
             list: None,
             is_executable: None,

@@ -31,7 +31,7 @@ pub(super) fn write(web: &Service<'_>, port: Option<u16>, all: &[Service<'_>], d
         (Some(Route { doubt: Some(doubt), .. }), _) => doubt.clone(),
         (Some(_), _) => return,
         _ if own == Reach::Published => return,
-        (None, None) if web.is_isolated => "all its networks are internal".into(),
+        (None, None) if web.is_isolated => "its networks are internal, or bind ports to a private address".into(),
         _ if own == Reach::Local => "its port is published only on a loopback or private address".into(),
         (None, Some(proxy)) => {
             format!("it publishes no HTTP port, and it is unknown which visitors {} admits", proxy.name)

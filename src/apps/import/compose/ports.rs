@@ -42,6 +42,7 @@ impl<'a> Listed<'a> {
             let mut parts = mapping.rsplitn(3, ':');
             [parts.next(), parts.next(), parts.next(), Some(protocol)].map(|part| part.unwrap_or_default().to_owned())
         };
+        let is_public = if address.is_empty() { !may_lack_address(&published) } else { is_public_address(&address) };
         let is_tcp = protocol.is_empty() || protocol == "tcp";
         let (port, published) = (amounts::port(&target).filter(|_| is_tcp), amounts::port(&published));
         let is_http = match from.peek()["app_protocol"].as_str() {
@@ -50,8 +51,6 @@ impl<'a> Listed<'a> {
             None if published.is_some_and(|port| port < 1024 && port != 443 && !may_be_http(port)) => false,
             None => port.map_or(target.contains('$'), may_be_http),
         };
-        let is_open = |address: IpAddr| address.is_unspecified() || ranges::is_public(address);
-        let is_public = address.is_empty() || address.trim_matches(['[', ']']).parse().is_ok_and(is_open);
         let reach = if is_public { Reach::Published } else { Reach::Local };
         Self { from, port, published, may_be_http: is_tcp && is_http, reach }
     }
@@ -59,6 +58,19 @@ impl<'a> Listed<'a> {
     fn is_doubtful(&self) -> bool {
         self.port.is_some_and(|port| DOUBTFUL.contains(&port))
     }
+}
+
+/// Whether anybody reaches a port that is bound to this address of the host.
+pub(super) fn is_public_address(address: &str) -> bool {
+    let is_open = |address: IpAddr| address.is_unspecified() || ranges::is_public(address);
+    address.trim_matches(['[', ']']).parse().is_ok_and(is_open)
+}
+
+/// Whether a variable without a value may have held an address, as in `${LISTEN}:3000`.
+pub(super) fn may_lack_address(template: &str) -> bool {
+    let variables =
+        template.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.trim_end_matches(":-")));
+    variables.filter(|name| !name.contains(":-")).any(|name| !name.to_ascii_uppercase().contains("PORT"))
 }
 
 /// Whether a variable such as `SSH_PORT=10022` or `SMTP_ADDR=:2500` gives the port to one of these protocols.

@@ -15,8 +15,8 @@ pub(super) struct Proxied {
     pub(super) route: Option<Route>,
     /// Why the route of a template may turn visitors away. Coolify and Dokploy apply the service's labels to it.
     pub(super) template_doubt: Option<String>,
-    /// Whether it is a proxy that admits visitors by their address. Behind the edge proxy, all have a private one.
-    pub(super) filters_addresses: bool,
+    /// Why it is a proxy whose rules would not hold here, so that none of its ports is published.
+    pub(super) lost_rules: Option<String>,
 }
 
 impl Route {

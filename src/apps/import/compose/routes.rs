@@ -11,12 +11,15 @@ mod nginx_proxy;
 mod proxies;
 mod traefik;
 
+use std::net::IpAddr;
+
 use serde_json::Value;
 
 use self::proxies::Proxies;
 use super::super::{Folder, amounts};
 use super::interpolation::Dotenv;
 use super::merged::Merged;
+use super::ports;
 use super::route::{Proxied, Route};
 use super::service::Service;
 
@@ -51,6 +54,21 @@ fn is_forwarding_header(name: &str) -> bool {
     is_among(names, &name.to_ascii_lowercase())
 }
 
+/// Fails if a route has host names, and only a local network resolves each of them.
+fn for_public_names<'h>(hosts: impl Iterator<Item = &'h str>) -> Open {
+    let is_local = |host: &str| {
+        let host = host.trim().to_ascii_lowercase();
+        let last = host.rsplit('.').next().unwrap_or_default();
+        ["localhost", "local", "lan", "internal", "home", "arpa"].contains(&last)
+            || host.ends_with(".ts.net")
+            || (host.parse::<IpAddr>().is_ok() && !ports::is_public_address(&host))
+    };
+    match hosts.map(is_local).reduce(|all, next| all && next) {
+        Some(true) => Err("its route is only for host names of a local network".into()),
+        _ => Ok(()),
+    }
+}
+
 /// Gives each service its routes.
 pub(super) fn assign(all: &mut [Service<'_>], files: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv) {
     let proxies = Proxies::new(all, files, folder, dotenv);
@@ -76,8 +94,10 @@ fn of(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> (Option<Route>, Proxi
     let declared = [coolify(service), dokploy(service, proxies.folder)].into_iter().flatten();
     let declared = declared.map(|route| route.and(Route::new(None, labels.clone())));
     let route = declared.chain(asked.clone()).reduce(Route::and);
-    let filters_addresses = configured::filters_addresses(service, proxies);
-    (route, Proxied { route: asked, template_doubt: labels.err(), filters_addresses })
+    // A template brings its files along, and its platform creates the missing folders.
+    let is_template = coolify(service).is_some() || proxies.folder.is_file(&proxies.folder.beside("template.toml"));
+    let lost_rules = configured::lost_rules(service, proxies, is_template);
+    (route, Proxied { route: asked, template_doubt: labels.err(), lost_rules })
 }
 
 fn for_all_paths(has_path: bool) -> Open {

@@ -7,7 +7,7 @@ use super::environment::Environment;
 use super::interpolation::Dotenv;
 use super::merged::Merged;
 use super::route::{Proxied, Route};
-use super::{addons, hosts};
+use super::{addons, hosts, ports};
 
 pub(super) const FLATTEN: &str =
     "`docker compose config --no-interpolate` prints one merged file, which --from can read";
@@ -70,16 +70,23 @@ pub(super) struct Service<'a> {
     /// How a proxy sends it requests.
     pub(super) route: Option<Route>,
     pub(super) proxied: Proxied,
-    /// Whether all its networks are `internal`, so that Docker publishes none of its ports.
+    /// Whether its networks are all `internal`, or one binds ports to a private address, so that no port is public.
     pub(super) is_isolated: bool,
 }
 
-fn has_only_internal_networks(service: &Service<'_>, files: &Merged<'_>) -> bool {
+fn is_isolated(service: &Service<'_>, files: &Merged<'_>, dotenv: &Dotenv) -> bool {
     let is_internal = |name: &String| {
         let flag = files.get("networks").get(name).get("internal");
         flag.nodes().last().and_then(Node::flag) == Some(true)
     };
-    !service.keys.get("network_mode").exists() && service.networks().iter().all(is_internal)
+    let binds_privately = |name: &String| {
+        let options = files.get("networks").get(name).get("driver_opts");
+        let address = options.get("com.docker.network.bridge.host_binding_ipv4");
+        template(&address, dotenv).is_some_and(|address| !ports::is_public_address(&address))
+    };
+    let networks = service.networks();
+    !service.keys.get("network_mode").exists()
+        && (networks.iter().all(is_internal) || networks.iter().any(binds_privately))
 }
 
 /// A value by which services are told apart. It keeps the variables that nothing sets.
@@ -97,7 +104,7 @@ pub(super) fn all<'a>(files: &Merged<'a>, folder: &Folder<'_>, dotenv: &Dotenv) 
     let tags = built.filter_map(|one| Some((template(&one.keys.get("image"), dotenv)?, one.origin.clone())));
     let tags = Vec::from_iter(tags);
     for service in &mut all {
-        service.is_isolated = has_only_internal_networks(service, files);
+        service.is_isolated = is_isolated(service, files, dotenv);
         let is_it = |tag: &str| tag.trim_end_matches(":latest") == service.image.trim_end_matches(":latest");
         if let Some((_, origin)) = tags.iter().find(|(tag, _)| !service.is_built() && is_it(tag)) {
             service.origin.clone_from(origin);

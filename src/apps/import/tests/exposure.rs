@@ -31,6 +31,9 @@ fn a_service_that_not_everybody_reached_stays_private() {
         "ports: ['127.0.0.1:80:80']",
         "ports: ['[::1]:80:80']",
         "ports: ['${ADDRESS}:80:80']",
+        "ports: ['${LISTEN:?}:80']",
+        "environment: {VIRTUAL_HOST: wiki.lan}",
+        "labels: [traefik.enable=true, traefik.http.routers.a.rule=Host(`wiki.home.arpa`)]",
         "ports: [{target: 80, host_ip: 192.168.1.2}]",
         "ports: ['1025:1025'], expose: [8025]",
         "labels: [traefik.enable=false, traefik.http.routers.a.rule=Host(`a`)]",
@@ -108,9 +111,29 @@ fn requests_go_to_the_port_that_speaks_http() {
 
 #[test]
 fn a_port_is_not_published_from_internal_networks() {
-    let networks = "networks: {default: {internal: true}, back: {internal: true}, front: {}}";
-    for (joined, is_private) in [("[back]", true), ("{back: {}}", true), ("[]", true), ("[back, front]", false)] {
+    let networks = "networks: {default: {internal: true}, back: {internal: true}, front: {}, \
+                    own: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}";
+    for (joined, is_private) in
+        [("[back]", true), ("{back: {}}", true), ("[]", true), ("[own]", true), ("[back, front]", false)]
+    {
         let text = format!("services: {{web: {{image: a, ports: [80], networks: {joined}}}}}\n{networks}");
         assert_eq!(import(&[("compose.yaml", &text)]).0["exposure"] == "internal", is_private, "{joined}");
     }
+}
+
+#[test]
+fn an_unset_variable_before_a_port_may_be_an_address() {
+    for (port, is_private) in [("${LISTEN}:80", true), ("${WEB_PORT}:80", false), ("${LISTEN:-8080}:80", false)] {
+        let text = format!("services: {{web: {{image: a, ports: ['{port}']}}, db: {{image: mongo}}}}");
+        assert_eq!(import(&[("compose.yaml", &text)]).0["exposure"] == "internal", is_private, "{port}");
+    }
+}
+
+#[test]
+fn other_files_in_compose_file_stop_the_import_unless_the_user_chooses() {
+    let files = |dotenv| [("compose.yaml", "services: {web: {image: a, ports: [80]}}"), (".env", dotenv)];
+    let both = files("COMPOSE_FILE=compose.yaml:compose.private.yaml");
+    has(&with(&request(), &both).err().unwrap(), &["COMPOSE_FILE", "--from"]);
+    assert!(with(&Request { from: &["compose.yaml".into()], ..request() }, &both).is_ok());
+    assert!(with(&request(), &files("COMPOSE_FILE=./compose.yaml")).is_ok());
 }

@@ -135,6 +135,8 @@ fn each_label_of_caddy_must_be_known_to_be_open() {
         ("caddy.reverse_proxy.header_up", "Host {host}", "443:443", ""),
         ("caddy.encode", "gzip", "10.0.0.1:443:443", "does not publish port 443"),
         ("caddy", "a.example:8443", "443:443", "does not publish port 8443"),
+        ("caddy", "https://wiki.internal, 192.168.1.2", "443:443", "of a local network"),
+        ("caddy", "wiki.internal, wiki.example", "443:443", ""),
         ("caddy", "a.example/public/*", "443:443", "only for some paths"),
         ("caddy.reverse_proxy", "/public/* {{upstreams 80}}", "443:443", "only for some paths"),
         ("caddy.1_respond", "/admin 404", "443:443", "directive respond"),
@@ -214,5 +216,18 @@ fn a_proxy_that_admits_by_address_is_not_published() {
         let files = BTreeMap::from([("compose.yaml".to_owned(), compose.to_owned()), ("a.conf".to_owned(), site)]);
         let summary = from_files("shop", &files).unwrap().summary;
         assert_eq!((summary.hosts.len(), summary.ports.len(), summary.whole), (is_public.into(), 0, is_public));
+    }
+}
+
+#[test]
+fn a_proxy_whose_settings_are_missing_is_not_published() {
+    for (mount, is_public) in [
+        ("/srv/wiki/nginx.conf:/etc/nginx/nginx.conf", false),
+        ("./gone:/etc/nginx/conf.d", false),
+        ("./gone:/etc/nginx/ssl", true),
+    ] {
+        let compose = format!("services: {{front: {{image: nginx, ports: ['80:80'], volumes: ['{mount}']}}}}");
+        let summary = from_files("shop", &BTreeMap::from([("compose.yaml".to_owned(), compose)])).unwrap().summary;
+        assert_eq!((summary.hosts.len(), summary.ports.len()), (is_public.into(), 0), "{mount}");
     }
 }

@@ -52,3 +52,19 @@ fn a_secret_in_a_command_or_in_a_file_of_settings_is_named() {
         has(&notes, &[named]);
     }
 }
+
+#[test]
+fn a_secret_is_known_by_its_use_or_its_content() {
+    let text = "
+services:
+  job: {image: job, secrets: [db], volumes: ['./users:/users', './secrets.yaml:/app.yaml']}
+secrets: {db: {environment: DB}}
+";
+    let files =
+        [("compose.yaml", text), (".env", "DB=s3cr3t"), ("users", "ann:$apr1$s3cr3t"), ("secrets.yaml", "a: s3cr3t")];
+    let (file, notes) = import(&files);
+    let contents =
+        Vec::from_iter(file["processes"]["job"]["files"].as_array().unwrap().iter().map(|one| &one["content"]));
+    assert_eq!(contents, ["${FILE_USERS}", "${FILE_SECRETS_YAML}", "${DB}"]);
+    has(&format!("{file}{notes}"), &[]);
+}

@@ -120,6 +120,8 @@ fn is_published(site: &Directive, proxy: &Service<'_>, proxies: &Proxies<'_, '_>
         let stated = address.rsplit_once(':').and_then(|(_, port)| amounts::port(port));
         stated.unwrap_or(if address.starts_with("http://") { 80 } else { 443 })
     };
+    let without_scheme = addresses(site).filter_map(|address| address.rsplit("://").next());
+    super::for_public_names(without_scheme.filter_map(|address| address.split(':').next()))?;
     let ports = Vec::from_iter(addresses(site).map(port));
     proxies.publishes(proxy, if ports.is_empty() { &[443] } else { &ports })
 }

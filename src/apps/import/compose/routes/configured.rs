@@ -49,11 +49,34 @@ pub(super) fn routes(proxies: &Proxies<'_, '_>) -> Vec<(usize, Route)> {
     routes
 }
 
-/// Whether a proxy that keeps running has a rule for addresses other than its own loopback.
-pub(super) fn filters_addresses(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> bool {
-    if !service.is_proxy() && service.program().0 != "openresty" {
-        return false;
+/// Why a proxy that keeps running would admit visitors whom it has turned away so far.
+pub(super) fn lost_rules(service: &Service<'_>, proxies: &Proxies<'_, '_>, is_template: bool) -> Option<String> {
+    let program = service.program().0;
+    if !service.is_proxy() && program != "openresty" {
+        return None;
     }
+    if filters_addresses(service, proxies) {
+        return Some(
+            "this proxy admits visitors by their address, and here all come from the edge proxy's private one".into(),
+        );
+    }
+    // Without their settings, these serve their files to anybody.
+    let has_open_default = ["nginx", "nginx-unprivileged", "openresty", "caddy"].contains(&program);
+    if !has_open_default || is_template || service.is_built() {
+        return None;
+    }
+    let missing = proxies.placed(service).into_iter().find(|one| !one.target.is_empty() && hides_settings(one))?;
+    Some(format!("the settings that this proxy has at {} are not in this folder", missing.target))
+}
+
+/// Whether settings that the folder does not have may lie there.
+fn hides_settings(placed: &Placed) -> bool {
+    let is_near = SETTINGS.iter().any(|folder| placed.is_in(folder) || is_in(folder, &placed.target));
+    matches!(placed.content, Content::Volume | Content::Unknown) && is_near && may_be_settings(placed)
+}
+
+/// Whether a proxy has a rule for addresses other than its own loopback.
+fn filters_addresses(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> bool {
     let text = words(service, proxies);
     let words = Vec::from_iter(text.split([' ', ';', '{', '}']).filter(|word| !word.is_empty()));
     let has_list = words.windows(2).any(|pair| {
@@ -100,10 +123,7 @@ fn forwards_everything(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Open {
         _ => return known(false, || format!("the command of {}", proxy.name)),
     };
     for placed in proxies.placed(proxy) {
-        let is_near = SETTINGS.iter().any(|folder| placed.is_in(folder) || is_in(folder, &placed.target));
-        let is_hidden =
-            matches!(placed.content, Content::Volume | Content::Unknown) && is_near && may_be_settings(&placed);
-        known(!is_hidden, || format!("what {} has at {}", proxy.name, placed.target))?;
+        known(!hides_settings(&placed), || format!("what {} has at {}", proxy.name, placed.target))?;
         let forwards = |text: &String| text.contains("proxy_pass") || text.contains("reverse_proxy");
         texts.extend(if is_settings(&placed) {
             placed.text(proxies.folder)

@@ -20,6 +20,7 @@ pub(super) fn route(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<
     let variable = |name| service.environment.find(&[name]).filter(|value| !value.is_empty());
     variable("VIRTUAL_HOST").or(variable("VIRTUAL_HOST_MULTIPORTS"))?;
     let open = settings(service, proxies).and_then(|()| {
+        super::for_public_names(variable("VIRTUAL_HOST").into_iter().flat_map(|hosts| hosts.split(',')))?;
         proxies.running("nginx-proxy", service)?.into_iter().try_for_each(|proxy| is_open(proxy, proxies))
     });
     Some(Route::new(variable("VIRTUAL_PORT").and_then(amounts::port), open))

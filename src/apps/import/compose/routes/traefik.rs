@@ -192,6 +192,8 @@ impl<'l> Router<'l> {
         let name = if self.name.is_empty() { "its router".to_owned() } else { format!("the router {}", self.name) };
         let is_open = self.option("rule").map_or(all.iter().all(|settings| settings.has_open_rule), is_open_rule);
         known(is_open, || format!("the rule of {name}, which asks for more than a host,"))?;
+        let quoted = self.option("rule").unwrap_or_default().split(['`', '"']).skip(1).step_by(2);
+        super::for_public_names(quoted.filter(|value| *value != "/"))?;
         let is_secure = options(self.labels, ROUTERS, self.name).iter().any(|(option, _)| is_among("tls", option));
         let redirects =
             |used: &str| definition(used, proxies).iter().any(|(option, _)| is_among("redirectscheme", option));

@@ -128,6 +128,8 @@ pub(super) fn read<'a>(
                 let found =
                     if key == "secrets" { sources.secret(&from, &name, &path, variables) } else { sources.file(&path) };
                 found.unwrap_or_else(|| Kind::Lost(source::NO_TEXT.into()))
+            } else if let Some(variable) = text("environment").filter(|_| key == "secrets") {
+                Kind::File { text: variables.secret(&variable), path: None }
             } else if let Some(written) = text("content").or(text("environment").map(|name| format!("${{{name}:?}}"))) {
                 Kind::File { text: variables.expand(&written), path: None }
             } else {

@@ -1,18 +1,16 @@
 //! `ports` of a service in a stack → the ports for public hosts, and public TCP and UDP ports. Pure.
 
-use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use bko_apps_core::ports::may_be_http;
-use bko_base::network::ranges;
 use serde_json::json;
 
-use super::super::ports::{OTHER_PROTOCOLS, USUAL, is_named_for};
+use super::super::ports::{OTHER_PROTOCOLS, USUAL, is_named_for, is_public_address, may_lack_address};
 use super::super::service::Service;
-use super::databases;
 use super::member::Member;
 use super::public::Host;
 use super::variables::Variables;
+use super::{databases, template};
 use crate::import::{Node, Plan, amounts};
 
 /// Each port of a range needs its own grant.
@@ -49,7 +47,8 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
     } else {
         from.text()?
     };
-    let line = variables.plain(&line)?.to_lowercase();
+    let expanded = variables.expand(&line);
+    let line = template::plain(&expanded)?.to_lowercase();
     let (mapping, protocol) = line.split_once('/').unwrap_or((&line, ""));
     let mut parts = mapping.rsplitn(3, ':');
     let targets = range(parts.next()?).filter(|_| ["", "tcp", "udp"].contains(&protocol))?;
@@ -59,15 +58,14 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
         Some(published) => Some(amounts::port(published.split('-').next()?)?),
     };
     // An empty address comes from a variable that nothing sets, which may have been meant to restrict the port.
-    let is_open = |address: IpAddr| address.is_unspecified() || ranges::is_public(address);
-    let is_public = parts.next().is_none_or(|address| address.trim_matches(['[', ']']).parse().is_ok_and(is_open));
+    let is_public = parts.next().map_or(!may_lack_address(&expanded), is_public_address);
     let start = *targets.start();
     let ports = targets.map(|target| Port {
         from: from.clone(),
         target,
         published: first.and_then(|first| first.checked_add(target - start)),
         is_udp: protocol == "udp",
-        is_public: is_public && !service.is_isolated && !service.proxied.filters_addresses,
+        is_public: is_public && !service.is_isolated && service.proxied.lost_rules.is_none(),
     });
     Some(ports.collect())
 }

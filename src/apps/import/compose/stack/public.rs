@@ -13,9 +13,6 @@ use crate::import::{Node, Plan};
 const BY_PATH: &str = "this route is only for some paths, and a host leads to one port for all of them; put a proxy in \
                        front, or publish the whole port under `sites`";
 
-const BY_ADDRESS: &str = "this proxy admits visitors by their address, and here all come from the edge proxy's private \
-                          one, so it is not published; add it under `sites`, with an `access`";
-
 const BEHIND: &str = "this service runs as web and has no public HTTP port, so the app has `exposure: internal`, and \
                       visitors reach only its sites; another service gets the app's own host only if none is called \
                       web and the folder that is built has no Procfile";
@@ -68,8 +65,10 @@ pub(super) fn hosts<'s, 'a>(
     variables: &mut Variables,
     plan: &mut Plan,
 ) -> Vec<Host<'s, 'a>> {
-    for service in services.iter().filter(|service| service.proxied.filters_addresses) {
-        plan.lose(&service.node, BY_ADDRESS);
+    for service in services {
+        if let Some(why) = &service.proxied.lost_rules {
+            plan.lose(&service.node, &format!("{why}, so it is not published; add it under `sites`, with an `access`"));
+        }
     }
     let mut hosts = of_routes(file, declared, variables, plan);
     if is_template && !hosts.is_empty() {
@@ -78,7 +77,7 @@ pub(super) fn hosts<'s, 'a>(
     let mut found = Vec::new();
     for service in services.iter().copied() {
         let is_declared = hosts.iter().any(|host| host.service.name == service.name);
-        let is_wanted = !is_declared && !service.proxied.filters_addresses;
+        let is_wanted = !is_declared && service.proxied.lost_rules.is_none();
         match service.proxied.route.as_ref().filter(|_| is_wanted).map(|route| (route.port, &route.doubt)) {
             Some((_, Some(doubt))) => withhold(&service.node, doubt, plan),
             Some((port, None)) => {
@@ -118,7 +117,7 @@ fn of_routes<'s, 'a>(
 ) -> Vec<Host<'s, 'a>> {
     let mut hosts = Vec::<Host<'s, 'a>>::new();
     routes.sort_by_key(|route| route.has_path);
-    for route in routes.into_iter().filter(|route| !route.service.proxied.filters_addresses) {
+    for route in routes.into_iter().filter(|route| route.service.proxied.lost_rules.is_none()) {
         if let Some(doubt) = &route.service.proxied.template_doubt {
             withhold(&route.from, doubt, plan);
             continue;

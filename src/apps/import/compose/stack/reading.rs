@@ -57,7 +57,10 @@ impl<'s, 'a> Member<'s, 'a> {
             if from.get("required").flag() == Some(false) {
                 return from.needless("the file is optional, and is not in this folder");
             }
-            return from.leave("the file is not in this folder; add its variables to the process's `env`");
+            return from.leave(
+                "the file is not in this folder; bring it here and import again, or set its variables with \
+                 `bko-install app config set --from-file`",
+            );
         };
         from.take();
         for (name, value) in entries {

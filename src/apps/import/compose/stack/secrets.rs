@@ -43,11 +43,17 @@ pub(super) fn as_config_var(
 
 fn is_secret_file(path: &str, text: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
-    let is_named =
-        name.starts_with(".env") || SECRET_FILES.iter().any(|end| name.trim_end_matches(".txt").ends_with(end));
+    let is_named = [".env", "secrets.", "secret.", "credentials."].iter().any(|start| name.starts_with(start))
+        || path.ends_with(".docker/config.json")
+        || SECRET_FILES.iter().any(|end| name.trim_end_matches(".txt").ends_with(end));
     let is_in_folder = path.split('/').rev().skip(1).any(|folder| folder.trim_start_matches('.') == "secrets");
     let has_key = text.lines().any(|line| line.contains("-----BEGIN") && line.contains("PRIVATE KEY"));
-    has_key || ((is_named || is_in_folder) && !text.starts_with("#!"))
+    // As in `ann:$apr1$…`, which htpasswd writes.
+    let is_login = |line: &str| {
+        let hash = line.split_once(':').map_or("", |(_, hash)| hash);
+        ["$apr1$", "$2a$", "$2b$", "$2y$", "$5$", "$6$", "{SHA}"].iter().any(|start| hash.starts_with(start))
+    };
+    has_key || text.replace("$$", "$").lines().any(is_login) || ((is_named || is_in_folder) && !text.starts_with("#!"))
 }
 
 /// Whether a line such as `password: WORD`, `token = "WORD"` or `requirepass WORD` seems to have a secret.

@@ -109,6 +109,15 @@ impl Variables {
         self.declare(&name, entry)
     }
 
+    /// The template for a variable that is a secret by its use. Its value in `.env` is not copied, whatever its name.
+    pub(super) fn secret(&mut self, name: &str) -> String {
+        if self.in_dotenv.contains(name) {
+            self.require(name, "A secret of .env.")
+        } else {
+            self.expand(&format!("${{{name}:?}}"))
+        }
+    }
+
     /// Requires a config var for the content of a file, and returns its name. Each path has one of its own.
     pub(super) fn require_file(&mut self, name: &str, path: &str) -> String {
         let words = name.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty());

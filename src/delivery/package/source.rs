@@ -15,6 +15,7 @@ use bko_base::text;
 use bko_delivery_core::manifest::{self, Files, ROOT, Report};
 use bko_delivery_core::package::layer::{self, Entry, Kind, Packed};
 use bko_delivery_core::package::{Stamp, source};
+use ignore::Match;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
 pub(crate) use self::git::ignored as git_ignored;
@@ -39,6 +40,8 @@ pub struct Source {
     imported: BTreeMap<String, String>,
     /// The files that a pattern with `!` in `.dkignore` asks for.
     included: BTreeSet<String>,
+    /// The patterns of `.dkignore` without those with `!`.
+    exclusions: Option<Gitignore>,
 }
 
 /// The folder that a path means: itself, or that of the `dk.yaml` that it names.
@@ -85,7 +88,8 @@ impl Source {
         if !path.symlink_metadata().is_ok_and(|file| file.is_file()) {
             return Gitignore::empty();
         }
-        patterns(&path).unwrap_or_else(|fault| {
+        self.exclusions = patterns(&path, |line| !line.starts_with('!')).ok();
+        patterns(&path, |_| true).unwrap_or_else(|fault| {
             self.report.faults.push(fault);
             Gitignore::empty()
         })
@@ -133,11 +137,19 @@ impl Source {
         }
         let head = layout::head(&found.path(), source::HEAD)?;
         anyhow::ensure!(!source::looks_secret(path, &head), SECRET);
-        if ignored.matched_path_or_any_parents(path, false).is_whitelist() {
+        if self.is_asked_for(path, ignored) {
             self.included.insert(path.to_owned());
         }
         if source::is_manifest(path) { &mut self.manifests } else { &mut self.content }.push(entry);
         Ok(())
+    }
+
+    /// A pattern that only takes back an exclusion, as `!src/**` does after `*`, asks for no file that it does not name.
+    fn is_asked_for(&self, path: &str, ignored: &Gitignore) -> bool {
+        let Match::Whitelist(pattern) = ignored.matched_path_or_any_parents(path, false) else { return false };
+        let is_excluded = |all: &Gitignore| all.matched_path_or_any_parents(path, false).is_ignore();
+        Path::new(path).ends_with(pattern.original().trim_start_matches(['!', '/']))
+            || !self.exclusions.as_ref().is_some_and(is_excluded)
     }
 
     fn lint(&mut self, ignored: &Gitignore) {
@@ -248,11 +260,11 @@ fn at_largest(entries: &[Entry], message: &str) -> Option<Fault> {
     Some(Fault::of(&largest.path, format!("{message}, and this is its largest file; list files in {IGNORE}")))
 }
 
-fn patterns(path: &Path) -> Result<Gitignore, Fault> {
+fn patterns(path: &Path, is_wanted: fn(&str) -> bool) -> Result<Gitignore, Fault> {
     let bytes = layout::head(path, u64::MAX).map_err(|error| Fault::of(IGNORE, error.to_string()))?;
     let text = text::decode(&bytes).map_err(|error| Fault::at(IGNORE, error.line, error.to_string()))?;
     let mut builder = GitignoreBuilder::new(".");
-    for (index, line) in text.lines().enumerate() {
+    for (index, line) in text.lines().enumerate().filter(|(_, line)| is_wanted(line)) {
         builder.add_line(None, line).map_err(|error| Fault::at(IGNORE, index + 1, error.to_string()))?;
     }
     builder.build().map_err(|error| Fault::of(IGNORE, error.to_string()))

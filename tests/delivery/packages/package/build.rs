@@ -61,6 +61,10 @@ fn files_that_git_ignores_are_refused_until_dkignore_decides() {
         let layers = shell(source.path(), "for blob in out/blobs/sha256/*; do tar -tf $blob 2>/dev/null || :; done");
         assert_eq!(layers.contains("conf/login.local"), is_packed, "{line}: {layers}");
     }
+    source.write(".dkignore", "skipped.local\nconf/*\n!conf/log*\n");
+    build().fails(2, &["Git ignores: \"conf/login.local\"\n"]);
+    source.write(".dkignore", "skipped.local\nconf/*\n!conf/login.local\n");
+    build().ok();
 
     source.write("nested/.gitignore", "customers.csv\n").write("nested/customers.csv", "x");
     shell(source.path(), "git -C nested init -q");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bko_base::json;
+use bko_base::{dns, json};
 use bko_workload::{job, live};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
-use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release};
+use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release, annotation};
 use crate::config::Config;
 use crate::preview::Terms;
 use crate::quantity::seconds;
@@ -196,6 +196,12 @@ impl<'a> Pass<'a> {
     /// An annotation of the App. It is empty when it is not there.
     pub(super) fn annotation(&self, name: &str) -> &'a str {
         self.app.metadata.annotations.as_ref().and_then(|all| all.get(name)).map_or("", String::as_str)
+    }
+
+    /// The host name that the App notes for a process type whose release gives it none.
+    pub(super) fn recorded_host_name(&self, process: &str) -> Option<String> {
+        let mut all = self.annotation(annotation::HOST_NAMES).split(',').filter_map(|pair| pair.split_once('='));
+        all.find(|(name, host)| *name == process && dns::is_label(host)).map(|(_, host)| host.to_owned())
     }
 
     pub(super) fn metadata(&self, name: String) -> ObjectMeta {

@@ -8,7 +8,7 @@ use std::path::Path;
 use bko_base::dns;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::pod;
-use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::api::core::v1::Pod;
 
 use super::context::{Pass, Step, label};
 use super::volumes;
@@ -32,7 +32,7 @@ pub(super) fn record_host_names(pass: &Pass<'_>, stopping: &BTreeSet<&str>) -> S
     for (name, process) in running.processes.iter().filter(|(name, _)| stopping.contains(name.as_str())) {
         let has_name = process.hostname.is_some()
             || running.pod_defaults.contains_key(name)
-            || recorded_name(pass, name).is_some();
+            || pass.recorded_host_name(name).is_some();
         if has_name || !needs_stable_name(pass, running, name, process) {
             continue;
         }
@@ -41,18 +41,6 @@ pub(super) fn record_host_names(pass: &Pass<'_>, stopping: &BTreeSet<&str>) -> S
         return Err(pass.change_app(|app| app.metadata.set_annotation(annotation::HOST_NAMES, all.trim_matches(','))));
     }
     Ok(())
-}
-
-/// Gives a pod the name that [`record_host_names`] has noted, unless its release decides that.
-pub(super) fn keep_host_name(pass: &Pass<'_>, pod: Option<&mut PodSpec>, release: &ReleaseSpec, name: &str) {
-    if let Some(pod) = pod.filter(|pod| pod.hostname.is_none() && !release.pod_defaults.contains_key(name)) {
-        pod.hostname = recorded_name(pass, name);
-    }
-}
-
-fn recorded_name(pass: &Pass<'_>, name: &str) -> Option<String> {
-    let mut all = pass.annotation(annotation::HOST_NAMES).split(',').filter_map(|pair| pair.split_once('='));
-    all.find(|(process, host)| *process == name && dns::is_label(host)).map(|(_, host)| host.to_owned())
 }
 
 fn pod_name(pods: &[Pod], name: &str) -> Option<String> {
@@ -113,7 +101,7 @@ fn present_name(pass: &Pass<'_>, name: &str) -> Option<String> {
         let given = release.spec.processes.get(name)?.hostname.as_ref();
         given.or(release.spec.pod_defaults.get(name)?.hostname.as_ref()).cloned()
     });
-    recorded.or_else(|| recorded_name(pass, name)).or_else(|| {
+    recorded.or_else(|| pass.recorded_host_name(name)).or_else(|| {
         let running = &pass.release(pass.status.target_release)?.spec;
         let had_data = needs_stable_name(pass, running, name, running.processes.get(name)?);
         pod_name(pass.observed.answers.pods.as_deref()?, name).filter(|_| had_data)

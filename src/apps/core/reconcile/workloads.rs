@@ -89,7 +89,9 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
         let mut deployment = render::deployment(fenced, release, name, count, pace);
         if let Some(template) = deployment.spec.as_mut().map(|spec| &mut spec.template) {
             volumes::colocate(pass, template.spec.as_mut(), release, name);
-            super::pod_defaults::keep_host_name(pass, template.spec.as_mut(), &release.spec, name);
+            if let Some(pod) = template.spec.as_mut().filter(|_| !release.spec.pod_defaults.contains_key(name)) {
+                pod.hostname = pod.hostname.take().or_else(|| pass.recorded_host_name(name));
+            }
             upstreams::pin(pass, template.spec.as_mut(), &release.spec, name, &mut objects)?;
             if process.image.is_some() {
                 revision::stamp(template);

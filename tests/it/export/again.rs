@@ -50,7 +50,7 @@ fn the_export_of_a_release_is_remembered_and_its_edits_are_guarded() {
 
     std::fs::write(&server, original).unwrap();
     let said = export(0, dir.path(), &format!("--image={IMAGE}"));
-    for default in ["identity.dataPath=project", "snapshots.seedForks=false"] {
+    for default in ["identity.dataPath=\"project\"", "snapshots.seedForks=false"] {
         assert!(said.contains(&format!("this export applies the safe default {default}")), "{said}");
     }
     assert_same_as_fresh(dir.path(), "--profile=dev --format=kustomize --set=server.replicas=4");

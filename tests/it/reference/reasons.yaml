@@ -463,7 +463,7 @@ others: >-
   NoSchedule NoSuch NodeResizeError NotTriggerScaleUp ObjectBucket OnBuild OnRootMismatch
   OutputStatisticsOutputDatasetFacet PackageDeployment PartialEq PersistentVolumeClaim PodDisruptionBudget
   PodReadyToStartContainers PodScheduled PostStartHookError PreferDualStack PreferNoSchedule PriorityClass ProbeWarning
-  FailJob PodFailurePolicy PreemptionByScheduler
+  FailJob PodFailurePolicy PreemptionByScheduler ReplicaSet
   AccessKeyId AssumeRole DurationSeconds GetFederationToken RoleSessionName SecretAccessKey SessionToken StringLike
   ProvisioningFailed PutBucketCors PutBucketLifecycle ReadWriteOnce RefusedKind ReplicaFailure ReplicatedMergeTree
   ResourceQuota RoleBinding RollingUpdate RunContainerError RuntimeClass RuntimeDefault ScalingActive SchemaDatasetFacet

@@ -85,8 +85,10 @@ async fn returns(world: &World) -> Result<()> {
 /// The shell exits when it cannot fork.
 async fn cannot_fork_without_end(world: &World) -> Result<()> {
     let forks = "i=0; while [ $i -lt 5000 ]; do busybox sleep 600 & i=$((i+1)); done; echo unlimited";
+    // The command has the size of web, and the node has room for only one of them.
     let script = format!(
-        "bko-install app resize web=shared-xl -a notes; bko-install app run -a notes --no-input -- '{forks}' || true"
+        "bko-install app resize web=shared-xl -a notes; bko-install app scale web=0 -a notes
+        bko-install app run -a notes --no-input -- '{forks}' || true"
     );
     let printed = world.ends(0, "", &script).await?;
     ensure!(printed.contains("can't fork") && !printed.contains("unlimited\n"), "{printed}");

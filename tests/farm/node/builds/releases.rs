@@ -126,11 +126,12 @@ async fn story(user: &User) -> Result<()> {
     if let Some(stacks) = &stacks {
         Box::pin(stacks.continue_after_upgrade()).await?;
     }
-    // The app's second release has fields that the schema of an early release cannot hold.
+    // The app's second release has fields that the schema of an earlier release cannot hold.
     let lost_field = match (has_families, has_console, has_workflows) {
         (true, false, _) => Some(".spec.runAs"),
         (true, true, false) => Some(".spec.defaultEnv"),
-        _ => None,
+        (true, true, true) => Some(".spec.podDefaults"),
+        (false, ..) => None,
     };
     Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images], lost_field)).await?;
     if let Some(workflows) = &workflows {

@@ -297,11 +297,15 @@ pub(crate) async fn the_gitops_profile_is_taken_by_the_api_server(cluster: Arc<C
     let issuers = format!("--set=certs.certManagerNamespace={}", farm.names.system);
     let args = ["--profile", "gitops", "--set=gateway.domains=builds.example.com", &issuers];
     farm.run_profile("plan", &args).await?.expect(1).says("buildkit-operator-token");
+    let secrets: Api<Secret> = Api::namespaced(farm.client(), &farm.names.operator);
     for name in ["buildkit-operator-token", "buildkit-operator-internal"] {
         let secret = json!({"metadata": {"name": name}, "stringData": {"token": "0123456789abcdef"}});
-        let secrets: Api<Secret> = Api::namespaced(farm.client(), &farm.names.operator);
         secrets.create(&PostParams::default(), &serde_json::from_value(secret)?).await?;
     }
+    farm.run_profile("plan", &args).await?.expect(1).says("create secret generic buildkit-operator-seed");
+    let seed =
+        json!({"metadata": {"name": "buildkit-operator-seed"}, "stringData": {"seed": "0123456789abcdef".repeat(4)}});
+    secrets.create(&PostParams::default(), &serde_json::from_value(seed)?).await?;
     let plan = farm.run_profile("plan", &args).await?.expect(3);
     for kind in ["Deployment", "Certificate", "ClusterIssuer", "NetworkPolicy"] {
         assert!(plan.out.contains(&format!("create     {kind}")), "{kind}: {}", plan.out);

@@ -66,3 +66,66 @@ fn short(hash: &str) -> Option<String> {
     let is_hash = matches!(hash.len(), 40 | 64) && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_hash.then(|| hash[..12].to_owned())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs a script that must succeed, and returns what it prints.
+    fn sh(folder: &Path, script: &str) -> String {
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).current_dir(folder).env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+        let output = command.env("PROJECT", env!("CARGO_MANIFEST_DIR")).output().unwrap();
+        assert!(output.status.success(), "{script}: {output:?}");
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    }
+
+    const COMMIT: &str = "git -c user.name=a -c user.email=a@example.org commit -q --allow-empty -m a";
+
+    fn named(root: &Path) -> Option<String> {
+        find(root, "").unwrap().name
+    }
+
+    /// Commits, and checks that cargo would notice and that the new commit is named.
+    fn advance(root: &Path) {
+        let watched = find(root, "").unwrap().watched;
+        let list: String = watched.iter().map(|path| format!(" '{}'", path.display())).collect();
+        let state = || sh(root, &format!("find {list} -type f -exec sha256sum {{}} +"));
+        let before = state();
+        let head = sh(root, &format!("{COMMIT}; git rev-parse HEAD"));
+        assert_ne!(state(), before, "{watched:?}");
+        assert_eq!(named(root).as_deref(), Some(&head[..12]));
+    }
+
+    #[test]
+    #[ignore = "needs git; run make test"]
+    fn the_commit_is_found_in_a_checkout_a_worktree_and_an_archive_and_is_never_guessed() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = &folder.path().join("own");
+        sh(folder.path(), "git init -q own; cd own; mkdir src; cp \"$PROJECT/.gitattributes\" .");
+        sh(root, "echo '$Format:%H$' > src/commit.txt; git add .");
+        assert_eq!(named(root), None, "there is no commit yet");
+        for step in
+            [":", "git pack-refs --all", "git checkout -q -b a/b; git pack-refs --all", "git checkout -q --detach"]
+        {
+            advance(root);
+            let head = sh(root, &format!("{step}; git rev-parse HEAD"));
+            assert_eq!(named(root).as_deref(), Some(&head[..12]), "{step}");
+        }
+        advance(root);
+        sh(
+            root,
+            "git worktree add -q -b side ../side; mkdir archive copy; git archive HEAD | tar -xC archive; cp -r src copy",
+        );
+        advance(&folder.path().join("side"));
+        let archived = named(root);
+        advance(root);
+        assert_eq!(named(&root.join("archive")), archived);
+        assert_eq!(named(&root.join("copy")), None, "the repository around it is not its own");
+
+        let given = |text: &str| find(root, text).map(|found| (found.name.unwrap(), found.watched));
+        assert_eq!(given(&"ab".repeat(20)), Ok(("abababababab".to_owned(), vec![])));
+        assert_eq!(given("1a2b3c4-dirty"), Ok(("1a2b3c4-dirty".to_owned(), vec![])));
+        assert!(given("a\nb").unwrap_err().contains("BKO_COMMIT"));
+    }
+}

@@ -3,6 +3,10 @@
 //! This is the only place that lists the families. `docs/develop/architecture.md` has the map.
 
 mod backup;
+// A part of `build.rs`, whose tests Cargo does not run.
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "it reads the files of a repository")]
+mod commit;
 mod console;
 mod monitors;
 mod verify;

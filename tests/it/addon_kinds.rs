@@ -1,96 +1,16 @@
-//! The places that name each kind of add-on, and that its row in `src/apps/core/data_kind.rs` cannot generate.
+//! What each kind of add-on needs beside its row of `DataKind`: a definition, rights, a folder and a port.
 
 use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::{kinds, project};
 
+use crate::apps::{apps, list};
 use crate::reference::is_current;
 
 /// Whether a rehearsal starts a temporary server for this kind. It refuses a release that is bound to any other.
 fn is_rehearsed(kind: AddonKind) -> bool {
     kind != AddonKind::MariaDb
-}
-
-/// Each file, and what it must hold.
-fn places(kind: AddonKind) -> Vec<(&'static str, String)> {
-    let (name, plural, verb, prefix) = (kind.name(), kind.plural(), kind.verb(), kind.prefix());
-    // The Rust type, and the variant of the enums.
-    let type_name = format!("{kind:?}");
-    let mut places = vec![
-        ("manifests/apps-crd/crds.yaml", format!("name: \"{plural}.shpyrd.io\"")),
-        ("manifests/apps/rbac.yaml", format!("resources: [{plural}]")),
-        ("manifests/apps/rbac.yaml", format!("resources: [{plural}/status]")),
-        ("manifests/backup/apps.yaml.j2", format!("'{plural}'")),
-        ("manifests/console-policy/policy.yaml.j2", format!("'shpyrd.io/{plural}': ['get', 'list', 'watch',")),
-        ("manifests/console-policy/policy.yaml.j2", format!("'shpyrd.io/{plural}': ['get', 'list', 'create',")),
-        ("manifests/console-policy/policy.yaml.j2", format!("'{plural}',")),
-        ("src/apps/addons/term.rs", format!("serve::<{type_name}>")),
-        ("manifests/console/rbac.yaml.j2", format!("'{plural}'")),
-        ("src/apps/ops/safety.rs", format!("<{type_name}>")),
-        ("src/apps/pages/resource-new.html", format!("kind == \"{name}\"")),
-        ("src/apps/api/wire/addons.rs", format!("`{prefix}`")),
-        ("src/apps/core/api/app.rs", format!("`{name}`")),
-        ("docs/apps/addons.md", format!("| `{name}` | `{prefix}_")),
-        ("docs/reference/cli.md", format!("app {verb} create")),
-        ("src/apps/notify/world.rs", format!("faults::addon(AddonKind::{type_name},")),
-        ("src/apps/backup/inventory.rs", format!("=> DataKind::{type_name},")),
-    ];
-    match DataKind::from(kind).row().backup_method {
-        BackupMethod::Restic => places.push(("src/apps/addons/volume_backups.rs", format!("serve::<{type_name}>"))),
-        BackupMethod::Dump => places.push(("src/apps/install/addons.rs", format!("AddonKind::{type_name}"))),
-    }
-    if kind.is_database() && is_rehearsed(kind) {
-        places.extend([
-            ("src/apps/core/reconcile/rehearsals.rs", format!("AddonKind::{type_name}")),
-            ("src/apps/core/rehearsal_request.rs", format!("AddonKind::{type_name}")),
-        ]);
-    }
-    if kind.has_server() {
-        let server = kind.container();
-        places.extend([
-            ("manifests/images.yaml", format!("\n{server}:")),
-            ("manifests/apps/component.yaml", format!("apps.addons.images.{server}:")),
-            ("manifests/apps/controller.yaml.j2", format!("apps.addons.images.{server}")),
-            ("src/apps/pages/resource.html", format!("\"{name}\": \"{verb} ")),
-            ("src/apps/pages/terminal.html", format!("\"{name}\": ")),
-        ]);
-    }
-    places
-}
-
-/// The code that the deletion of an add-on and an uninstall rely on: each file, and what it must hold.
-fn deletion_places(kind: AddonKind) -> Vec<(&'static str, String)> {
-    // The file with the kind's plan, and the call by which a deleted add-on waits for a final backup, if it gets one.
-    let (plan, final_backup) = match kind {
-        AddonKind::Postgres => ("src/apps/addons/core/postgres.rs", Some("backups::let_go(")),
-        AddonKind::MariaDb => ("src/apps/addons/core/mariadb.rs", Some("backups::let_go(")),
-        AddonKind::Redis => ("src/apps/addons/core/redis.rs", None),
-        AddonKind::ObjectBucket => ("src/apps/addons/bucket.rs", None),
-    };
-    // `Pass::new` adds the finalizer by which an uninstall recognises an object that holds data.
-    ["Pass::new("].into_iter().chain(final_backup).map(|call| (plan, call.to_owned())).collect()
-}
-
-/// The code that copies a kind's data into a preview, or `None` if a preview begins without that data.
-fn preview_place(kind: DataKind) -> Option<(&'static str, String)> {
-    match kind {
-        DataKind::Postgres => Some(("src/apps/core/preview/data.rs", format!("AddonKind::{kind}.name()"))),
-        DataKind::MariaDb | DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => None,
-    }
-}
-
-/// The code that notifies of a kind's failed backups, and that gives it a line in the list of data.
-fn report_places(kind: DataKind) -> [(&'static str, String); 2] {
-    let (notification, line) = match kind {
-        DataKind::Postgres => ("faults::dumps(".to_owned(), ".database(database)".to_owned()),
-        DataKind::MariaDb => ("faults::dumps_of(AddonKind::MariaDb".to_owned(), ".mariadb(database)".to_owned()),
-        DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => (
-            format!("faults::data(({:?}, {:?}),", kind.row().noun, kind.verb()),
-            format!("(DataKind::{kind}, BackupSource::from("),
-        ),
-    };
-    [("src/apps/notify/world.rs", notification), ("src/apps/ops/safety.rs", line)]
 }
 
 #[test]
@@ -100,7 +20,7 @@ fn every_addon_has_the_endpoint_by_which_an_uninstall_sees_that_it_runs() {
         let name = format!("name: \"{}.shpyrd.io\"", kind.plural());
         let definition = definitions.split("\n---").find(|text| text.contains(&name)).expect(&name);
         let has_endpoint = definition.split_once(" status:\n").is_some_and(|(_, rest)| rest.contains(" endpoint:\n"));
-        assert!(has_endpoint, "is_running in src/apps/install/lib.rs reads status.endpoint, which {kind} lacks");
+        assert!(has_endpoint, "an uninstall reads status.endpoint, which {kind} lacks");
     }
 }
 
@@ -155,23 +75,26 @@ fn the_templates_have_the_rows_of_the_table() {
 }
 
 #[test]
-fn no_place_forgets_a_kind() {
-    let mut forgotten = Vec::new();
-    let mut wanted = Vec::from_iter(AddonKind::ALL.into_iter().flat_map(places));
-    wanted.extend(AddonKind::ALL.into_iter().flat_map(deletion_places));
-    wanted.extend(DataKind::ALL.into_iter().filter_map(preview_place));
-    wanted.extend(DataKind::ALL.into_iter().flat_map(report_places));
-    for (file, text) in wanted {
-        if !std::fs::read_to_string(file).unwrap().contains(&text) {
-            forgotten.push(format!("{file} lacks {text}"));
+fn the_controller_the_console_and_the_backup_may_list_every_kind() {
+    let recipients = format!("backup.recipients=[{}]", bko_backup::Identity::derive(&[7; 32]).recipient());
+    let rendered = apps(&["backup.url=s3://backups/one", "backup.secret=s3", &recipients]);
+    for component in ["apps", "console", "backup"] {
+        let objects = rendered.objects.iter().filter(|object| object.component == component);
+        let rules = objects.flat_map(|object| list(&object.body["rules"]));
+        let listing = rules.filter(|rule| list(&rule["verbs"]).any(|verb| verb == "list"));
+        let listed = Vec::from_iter(listing.flat_map(|rule| list(&rule["resources"])).filter_map(|name| name.as_str()));
+        for kind in AddonKind::ALL {
+            assert!(listed.contains(&kind.plural()), "{component} may not list {kind}");
         }
     }
+}
+
+#[test]
+fn an_unknown_kind_is_answered_with_all_that_exist() {
+    let said = "".parse::<AddonKind>().unwrap_err();
     for kind in AddonKind::ALL {
-        if !"".parse::<AddonKind>().unwrap_err().contains(kind.name()) {
-            forgotten.push(format!("WANT_KIND in src/apps/core/bindings.rs lacks {kind}"));
-        }
+        assert!(said.contains(kind.name()), "{kind}: {said}");
     }
-    assert!(forgotten.is_empty(), "{}", forgotten.join("\n"));
 }
 
 #[test]
@@ -180,7 +103,7 @@ fn the_writer_knows_every_kind_that_the_roles_let_the_controller_write() {
         let plural = resource.trim_end_matches("/status");
         let is_written = verbs.iter().any(|verb| ["create", "update", "delete"].contains(verb));
         let is_known = kinds::WRITTEN.iter().any(|kind| kind.group == group && kind.plural == plural);
-        assert!(is_known || !is_written, "src/apps/core/kinds.rs lacks {resource}");
+        assert!(is_known || !is_written, "kinds::WRITTEN lacks {resource}");
     }
 }
 

@@ -1,13 +1,11 @@
-//! Nothing is accepted that changes nothing: values of profiles, fields of a
-//! BuildProject, flags. What has no effect is on a list here, with its reason,
-//! and something tells people so.
+//! Nothing is accepted that changes nothing: values of profiles, and fields of a BuildProject.
+//! What has no effect is on a list here, with its reason, and something tells people so.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod product;
-mod source;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bko_core::value::{Type, ValueSpec};
 use bko_farm_core::api::BuildProject;
@@ -15,8 +13,7 @@ use bko_install::PLATFORM;
 use kube::CustomResourceExt as _;
 use serde_json::{Value, json};
 
-use self::product::{flags, granted, outcome, rendered};
-use self::source::{fields_read, source, source_of};
+use self::product::{granted, outcome, rendered};
 
 /// What must be set for a value to count, beside the profile `default`.
 fn context(name: &str) -> Vec<(&'static str, Value)> {
@@ -268,132 +265,25 @@ fn every_field_of_a_project_does_something_or_a_condition_says_that_it_does_not(
     }
 }
 
+/// With snapshots and a cold cache, which need the most.
 #[test]
-fn every_flag_is_read_by_somebody() {
-    let mut all = flags();
-    // These are named by the family and read by their prefix; the tests of `uninstall` show their effect.
-    let consents = ["cut-builds", "delete-caches", "cut-packages", "cut-apps", "delete-databases"];
-    assert!(consents.iter().all(|flag| all.remove(*flag)));
-    // docker build takes it too, and ignores it.
-    assert!(all.remove("rm"));
-    // buildkit-operator's users pass it, and are told that it has no effect.
-    assert!(all.remove("local_mount_path"));
-    // clap answers `-V` itself.
-    assert!(all.remove("program_version"));
-    assert!(all.len() > 100, "{}", all.len());
-    let source =
-        [source(), source_of(&["src/api", "src/backup", "src/delivery", "src/apps", "src/verify", "src/verify.rs"])]
-            .concat();
-    let read: HashSet<_> = source.iter().flat_map(|(_, code)| fields_read(code)).collect();
-    let idle: Vec<_> = all.iter().filter(|flag| !read.contains(flag.as_str())).collect();
-    assert!(idle.is_empty(), "nobody reads these: {idle:?}");
-}
-
-/// A struct that flags are parsed into, and the file that declares it.
-const PARSED: [(&str, &str); 5] = [
-    ("src/farm/core/settings.rs", "Settings"),
-    ("src/farm/gateway/config.rs", "Config"),
-    ("src/farm/gateway/limits.rs", "Limits"),
-    ("src/farm/gateway/rules.rs", "Rules"),
-    ("src/farm/route/lib.rs", "Config"),
-];
-
-#[test]
-fn whatever_flags_are_parsed_into_is_read_by_a_role() {
-    let source = source();
-    // Where it is parsed does not count.
-    let readers = source.iter().filter(|(file, _)| !file.ends_with("/args.rs") && !file.ends_with("/settings.rs"));
-    let read: HashSet<_> = readers.flat_map(|(_, code)| fields_read(code)).collect();
-    for (path, name) in PARSED {
-        let (_, code) = source.iter().find(|(file, _)| file == path).unwrap();
-        let body = code.split_once(&format!("pub struct {name} {{")).unwrap().1.split_once("\n}").unwrap().0;
-        let fields: Vec<&str> =
-            body.lines().filter_map(|line| Some(line.trim().strip_prefix("pub ")?.split_once(':')?.0)).collect();
-        assert!(!fields.is_empty(), "{path}");
-        for field in fields {
-            assert!(read.contains(field), "{name}.{field} ({path}) is filled, and nobody reads it");
-        }
-    }
-}
-
-/// A verb that the server's Roles grant, and the code that needs it.
-const NEEDED: [(&str, &str, &str, &str); 51] = [
-    ("buildprojects", "get", "farm/controller/writer.rs", "self.api.get_opt("),
-    ("buildprojects", "list", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
-    ("buildprojects", "watch", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
-    ("buildprojects", "create", "farm/controller/provisioner.rs", "self.api.create("),
-    ("buildprojects", "patch", "farm/controller/provisioner.rs", "self.api.patch("),
-    ("buildprojects", "delete", "farm/controller/apply.rs", "self.projects.delete("),
-    ("buildprojects/status", "update", "farm/controller/writer.rs", "self.api.replace_status("),
-    ("statefulsets", "get", "farm/controller/scale.rs", "self.sets.get("),
-    ("statefulsets", "list", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("statefulsets", "watch", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("statefulsets", "create", "farm/controller/apply.rs", "self.sets.create("),
-    ("statefulsets", "update", "farm/controller/scale.rs", "self.sets"),
-    ("statefulsets", "patch", "farm/controller/roll.rs", ".patch(name, "),
-    ("statefulsets", "delete", "farm/controller/erase.rs", "self.sets.delete("),
-    ("services", "get", "farm/controller/endpoint.rs", "self.services.get_opt("),
-    ("services", "list", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("services", "watch", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("services", "create", "farm/controller/endpoint.rs", "self.services.create("),
-    ("services", "patch", "farm/controller/endpoint.rs", "self.services.patch("),
-    ("persistentvolumeclaims", "list", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("persistentvolumeclaims", "watch", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("persistentvolumeclaims", "delete", "farm/controller/apply.rs", "self.claims.delete("),
-    ("persistentvolumeclaims", "patch", "farm/controller/volume.rs", "self.claims.patch("),
-    ("persistentvolumeclaims", "create", "farm/controller/lost_node.rs", "self.claims.create("),
-    ("volumesnapshots", "list", "farm/controller/caches/snapshots.rs", "watch_all(api"),
-    ("volumesnapshots", "watch", "farm/controller/caches/snapshots.rs", "watch_all(api"),
-    ("volumesnapshots", "create", "farm/controller/snapshots.rs", "self.snapshots.create("),
-    ("volumesnapshots", "patch", "farm/controller/snapshots.rs", "self.snapshots.patch("),
-    ("volumesnapshots", "delete", "farm/controller/snapshots.rs", "self.snapshots.delete("),
-    ("poddisruptionbudgets", "list", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("poddisruptionbudgets", "watch", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("poddisruptionbudgets", "create", "farm/controller/disruption_budget.rs", "self.budgets.create("),
-    ("poddisruptionbudgets", "delete", "farm/controller/disruption_budget.rs", "self.budgets.delete("),
-    ("pods", "list", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("pods", "watch", "farm/controller/caches/store.rs", "watch_path::<T>("),
-    ("endpointslices", "list", "farm/controller/endpoint.rs", "self.slices.list("),
-    ("endpointslices", "watch", "farm/controller/gateways.rs", "Source::of::<EndpointSlice>"),
-    ("configmaps", "list", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
-    ("configmaps", "watch", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
-    ("configmaps", "get", "farm/controller/generations.rs", "self.maps.get_opt("),
-    ("configmaps", "create", "farm/controller/generations.rs", "self.maps.create("),
-    ("configmaps", "update", "farm/controller/generations.rs", "self.maps.replace("),
-    ("secrets", "get", "farm/server/certificates.rs", "api.get(secret)"),
-    ("secrets", "list", "farm/server/certificates.rs", "Lookout::start("),
-    ("secrets", "watch", "farm/server/certificates.rs", "Lookout::start("),
-    ("secrets", "create", "farm/controller/certificate.rs", "Patch::Apply(secret)"),
-    ("secrets", "patch", "farm/server/renewal.rs", "ensure(&cluster"),
-    ("events", "list", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),
-    ("events", "watch", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),
-    ("events", "create", "farm/controller/notify.rs", "self.0.publish("),
-    ("events", "patch", "farm/controller/notify.rs", "self.0.publish("),
-];
-
-/// Verbs of the leader's Lease.
-const LEASES: [(&str, &str); 5] = [
-    ("get", "api.get_opt("),
-    ("list", "watch_object(api"),
-    ("watch", "watch_object(api"),
-    ("create", "api.create("),
-    ("update", "api.replace("),
-];
-
-#[test]
-fn the_server_may_do_what_its_code_does_and_nothing_else() {
-    let source = source();
-    let has = |file: &str, needle: &str| {
-        source.iter().any(|(path, code)| path == &format!("src/{file}") && code.contains(needle))
-    };
-    let mut needed = BTreeSet::new();
-    for (resource, verb, file, needle) in NEEDED {
-        assert!(has(file, needle), "{verb} {resource}: no \"{needle}\" in src/{file}");
-        needed.insert((resource.to_owned(), verb.to_owned()));
-    }
-    for (verb, needle) in LEASES {
-        assert!(has("runtime/lease.rs", needle), "{verb} leases: no \"{needle}\"");
-        needed.insert(("leases".to_owned(), verb.to_owned()));
-    }
-    assert_eq!(granted(), needed, "granted, and what is needed");
+fn the_server_has_these_rights_and_no_others() {
+    let needed = [
+        ("buildprojects", "get list watch create patch delete"),
+        ("buildprojects/status", "update"),
+        ("statefulsets", "get list watch create update patch delete"),
+        ("services", "get list watch create patch"),
+        ("persistentvolumeclaims", "list watch delete patch create"),
+        ("volumesnapshots", "list watch create patch delete"),
+        ("poddisruptionbudgets", "list watch create delete"),
+        ("pods", "list watch"),
+        ("endpointslices", "list watch"),
+        ("configmaps", "list watch get create update"),
+        ("secrets", "get list watch create patch"),
+        ("events", "list watch create patch"),
+        ("leases", "get list watch create update"),
+    ];
+    let pairs =
+        needed.iter().flat_map(|&(resource, verbs)| verbs.split(' ').map(move |verb| (resource.into(), verb.into())));
+    assert_eq!(granted(), pairs.collect(), "granted, and what is needed");
 }

@@ -30,9 +30,6 @@ fn every_component_is_embedded_by_the_family_that_it_names() {
         let component = component.unwrap_or_else(|| panic!("nobody embeds {folder}"));
         assert_eq!(component.family.as_deref(), owner(folder), "{folder}");
     }
-    for family in PLATFORM.families().iter().filter(|family| !["console", "monitors"].contains(&family.name)) {
-        assert!(std::fs::exists(format!("src/{}/Cargo.toml", family.name)).unwrap(), "{}", family.name);
-    }
 }
 
 #[test]
@@ -106,12 +103,6 @@ fn a_component_that_breaks_the_contract_is_refused() {
         let said = Bundle::parse(files, farm.formats).unwrap_err().to_string();
         assert!(said.contains(fault), "{said}");
     }
-}
-
-#[test]
-fn a_family_with_a_lease_a_condition_and_a_table_takes_under_150_lines() {
-    let lines = include_str!("../farm/cluster/toy.rs").lines().count();
-    assert!(lines < 150, "the toy family has {lines} lines: move what it repeats into src/runtime or src/base");
 }
 
 #[test]

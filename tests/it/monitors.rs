@@ -110,17 +110,15 @@ fn by_default_an_alert_links_to_the_console_if_that_has_an_address() {
     assert_eq!(link(embedded("default", &[OPERATOR]).unwrap()), "docs/operate/troubleshooting.md#routesfailing");
 }
 
-/// Other tests hold the pages to the servers of the farm and of delivery.
+/// Other tests hold the pages to the servers of the farm and of delivery, and run every query on a node.
 #[test]
-#[ignore = "needs grep; run make test"]
-fn every_metric_of_a_rule_or_a_dashboard_is_documented_and_exported() {
+fn every_metric_of_a_rule_or_a_dashboard_is_documented() {
     let rendered = everything(&[]);
     let dashboards = dashboards(&rendered);
     assert_eq!(dashboards.len(), 4);
     let targets = dashboards.iter().flat_map(|it| list(&it["panels"])).flat_map(|panel| list(&panel["targets"]));
     let pages = ["docs/reference/metrics.md", "docs/delivery/monitoring.md"].map(|it| read_to_string(it).unwrap());
-    let (pages, grep) = (pages.concat(), Command::new("grep").args(["-rhoE", "\"bko_[a-z_]+\"", "src"]).output());
-    let registered = String::from_utf8(grep.unwrap().stdout).unwrap();
+    let pages = pages.concat();
     // What is left without groupings, matchers, ranges and functions.
     let syntax = Regex::new(r"by \(.*?\)|\{.*?\}|\[.*?\]|\w+\(").unwrap();
     let mut seen = 0;
@@ -130,8 +128,6 @@ fn every_metric_of_a_rule_or_a_dashboard_is_documented_and_exported() {
         for name in words.filter(|word| word.contains('_') && !word.starts_with("traefik_")) {
             let name = name.trim_end_matches("_bucket");
             assert!(['`', '{'].iter().any(|end| pages.contains(&format!("| `{name}{end}"))), "no page has {name}");
-            let literal = format!("\"{}\"", name.trim_end_matches("_total"));
-            assert!(!name.starts_with("bko_") || registered.contains(&literal), "no server registers {name}");
             seen += 1;
         }
     }

@@ -20,7 +20,8 @@ fn the_builder_of_a_preview_is_not_called_a_fork() {
     let mut templates = minijinja::Environment::new();
     templates.set_syntax(minijinja::syntax::SyntaxConfig::builder().trim_blocks(true).build().unwrap());
     templates.add_template("ui.html", "").unwrap();
-    templates.add_template("parts.html", include_str!("../../src/farm/dashboard/pages/parts.html")).unwrap();
+    let parts = bko_farm_dashboard::PAGES.1.get_file("parts.html").unwrap();
+    templates.add_template("parts.html", parts.contents_utf8().unwrap()).unwrap();
     let tags = |repo: &str| {
         let project = minijinja::context! { repo => repo, target => "default", fork => true };
         let page = r#"{% import "parts.html" as parts %}{{ parts.tags(project) }}"#;

@@ -3,7 +3,7 @@
 //! In: a kind, or its name. Out: its names, its backup method and how an app connects to it. IO: none.
 //!
 //! Parse a kind once, and then read its row or match on it without `_`. The compiler then names each decision that a
-//! new kind needs, and `tests/it/addon_kinds.rs` names the manifests, pages and documents.
+//! new kind needs, and `docs/develop/adding-a-family.md` lists the manifests and pages.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,10 +1,9 @@
-//! What the product makes of values and projects, and which flags and rights it has.
+//! What the product makes of values and projects, and which rights it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bko_core::manifest;
 use bko_core::profile::{self, Request};
-use bko_engine::commands;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::build;
 use bko_farm_core::build::config::Base;
@@ -43,22 +42,6 @@ pub(super) fn outcome(project: &BuildProject) -> String {
     let told = without_effect(&project.spec, &settings);
     let snapshots = (snapshot::interval(project), snapshot::object::request(&valid, "class"));
     json!([resources.stateful_set, resources.service, snapshots, wants, told]).to_string()
-}
-
-/// The arguments of all verbs.
-pub(super) fn flags() -> BTreeSet<String> {
-    fn walk(command: &clap::Command, all: &mut BTreeSet<String>) {
-        for argument in
-            command.get_arguments().filter(|argument| !matches!(argument.get_id().as_str(), "help" | "version"))
-        {
-            all.insert(argument.get_id().to_string());
-        }
-        command.get_subcommands().for_each(|command| walk(command, all));
-    }
-    let (mut all, mut root) = (BTreeSet::new(), commands::command(&PLATFORM));
-    root.build();
-    walk(&root, &mut all);
-    all
 }
 
 /// The resources and verbs of the Roles of the farm's server.

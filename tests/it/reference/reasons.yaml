@@ -1,11 +1,9 @@
-# The source of docs/reference/reasons.md. A section takes its reasons from the doc comments of an enum, or explains the
-# words that the code under `sources` has as string literals. reasons.rs holds the two together in both directions.
+# The source of docs/reference/reasons.md. A section explains its reasons, or names a `schema` of the console's API.
 sections:
   - title: Apps and releases
     about: >-
       These are reasons of the condition `Ready` of an App and of its Releases, and of a deploy that fails. An App also
       reports the reason of its failed [build](#builds).
-    sources: [src/apps/core, src/apps/controller]
     reasons:
       NoSource: Nothing is deployed yet.
       Queued, Building: A build waits for its turn, or runs.
@@ -80,7 +78,6 @@ sections:
 
   - title: Builds
     about: A failed Build has one of these as `status.failure.reason`. `app logs --build N` shows its log.
-    sources: [src/apps/builder, src/apps/core]
     reasons:
       BuildFailed: A step failed, or the Dockerfile is not valid.
       BuildTimeout: The build did not finish within `build.timeout`.
@@ -98,7 +95,6 @@ sections:
 
   - title: Rehearsals
     about: These are reasons of a Rehearsal's condition `Ready`, and of the objections in its report.
-    sources: [src/apps/addons/core/rehearsal]
     reasons:
       Queued, Passed: The rehearsal is waiting for a free slot, or found no problem in what it checks.
       LongLock: Held, because a table was locked for longer than `rehearsal.maxLock`.
@@ -124,7 +120,6 @@ sections:
 
   - title: Autoscaling
     about: These are reasons of an App's condition `Autoscaling`.
-    sources: [src/apps/core/reconcile/scaling.rs]
     reasons:
       Measured: The instances follow the load.
       Measuring: There are no figures yet, as after each start. The condition is `Unknown`.
@@ -139,7 +134,6 @@ sections:
     about: >-
       These are reasons of an App's condition `DomainsReady`, which can also have that of a
       [certificate](#certificates).
-    sources: [src/apps/core]
     reasons:
       Served: Each host is served with a certificate.
       WaitingForDns, Issuing: A host waits for its DNS records or for its certificate. There is no Event.
@@ -152,11 +146,27 @@ sections:
 
   - title: Certificates
     about: These say why a host of an app gets no new certificate.
-    enum: {file: src/apps/certificates/failure.rs, name: Reason}
+    reasons:
+      InvalidCertificate: The certificate is missing, damaged, too long or not one for a server.
+      InvalidKey: The key is missing, damaged, encrypted or of a kind that is not supported.
+      KeyMismatch: The key is that of another certificate.
+      WrongHost: The certificate does not cover the host.
+      NotYetValid: The certificate's validity has not begun. It is served once it has.
+      Expiring: The certificate, or the platform's authority, expires soon, and the platform cannot renew it.
+      Expired: The certificate has expired.
+      ForeignHost: The certificate also covers a host that is not the project's.
+      SecretMissing: The Secret that should hold it does not exist, or the controller may not read it.
+      InvalidAuthority: The platform's authority, in the Secret `bko-edge-ca`, cannot sign for this host.
+      NotConfigured: The installation lacks an email, an issuer, cert-manager or one of its own Secrets.
+      Unreachable: The test request to the host has not come back, so nothing was ordered.
+      Unavailable: The ACME authority gives no usable answer.
+      Refused: The authority has refused, and the message quotes it.
+      RateLimited: A rate limit of the authority is reached.
+      WriteFailed: The API server has refused a write. An issued certificate is kept in memory and written again.
+      Stalled: cert-manager's order makes no progress. The message says what it waits for.
 
   - title: Add-ons and volumes
     about: These are reasons of the condition `Ready` of a Postgres, a MariaDB, a Redis, an ObjectBucket or a Volume.
-    sources: [src/apps/addons, src/apps/core/api/data.rs, src/apps/core/data_loss.rs, src/apps/core/reconcile/volumes.rs]
     reasons:
       Starting: The server starts, or recovers from a crash.
       External: Somebody else runs the database. Its URL is well formed, and was not tried.
@@ -192,7 +202,6 @@ sections:
 
   - title: Backups of data
     about: These are reasons of the condition `Backups` of an add-on or a Volume.
-    sources: [src/apps/addons]
     reasons:
       Scheduled: It is backed up on its schedule.
       BackupFailed, BackupUnproved: The last backup has failed, or could not be verified. The message says why.
@@ -207,13 +216,11 @@ sections:
 
   - title: Collations
     about: A database has the condition `Collations` only while its last dump has found a changed collation.
-    sources: [src/apps/addons/core/collations.rs]
     reasons:
       CollationChanged: A new image may sort text differently. [Rebuild the indexes](../operate/long-term.md#collations).
 
   - title: The write-ahead log
     about: These are reasons of a database's condition `Log`, on which point-in-time recovery depends.
-    sources: [src/apps/addons/core/postgres/backups/log.rs]
     reasons:
       Streaming: The log is being stored, and a verified base backup leads to it.
       Starting: Its pod starts, it has no base backup yet, or the controller has yet to look for a gap.
@@ -228,7 +235,6 @@ sections:
 
   - title: Log drains
     about: These are reasons of a LogDrain's condition `Ready`.
-    sources: [src/apps/drains]
     reasons:
       Waiting, Delivering: The receiver has not taken a line yet, or takes them.
       AddressRefused: >-
@@ -254,7 +260,6 @@ sections:
     about: >-
       These are reasons of the conditions and Events of a PackageDeployment, which can also have those of its
       [stores](#stores-and-cells).
-    sources: [src/delivery/core, src/delivery/packages, src/delivery/resolver.rs]
     reasons:
       Pulling, PackageReady: The package is being fetched, or was fetched.
       TagMoved: The version's tag now names another digest. The pinned one runs on.
@@ -280,7 +285,6 @@ sections:
 
   - title: Stores and cells
     about: These are reasons of a Store, a DataSet or a Cell, and of the packages and migrations that use them.
-    sources: [src/delivery/core, src/delivery/stores, src/sql/target.rs]
     reasons:
       Configured, Reachable, Connected: The Store is ready, by the probe `none`, `tcp` or `login`.
       StoreResolved, NamespaceReady: The DataSet's Store exists, or the controller has its rights in the Cell.
@@ -296,7 +300,6 @@ sections:
     about: >-
       These are the states of a ClickHouseMigration or a PostgresMigration, which can also have the reason of its
       [store](#stores-and-cells).
-    sources: [src/delivery/core, src/delivery/migrations, src/sql]
     reasons:
       Pending, WaitingForLower: It waits for its turn, or for a migration of a lower order.
       Running, StatementRunning, MutationRunning: It runs, or a statement or a mutation of it still does.
@@ -334,7 +337,6 @@ sections:
 
   - title: Build projects
     about: These are reasons of [the conditions of a BuildProject](build-project.md#status).
-    sources: [src/farm/core, src/farm/controller]
     reasons:
       DaemonReady, DaemonStarting, ScaledToZero: The daemon takes builds, starts, or is at zero with its cache kept.
       Queued: The daemon waits in [the cold-start queue](build-project.md#the-cold-start-queue).
@@ -359,7 +361,6 @@ sections:
       `/route` waits for a fault to clear during its grace period. After that the BuildProject is `Failed`, and `/route`
       answers 503 with the reason at once. `daemon.unschedulableWaitSeconds` and `daemon.volumeWaitSeconds` scale the
       waits for nodes and volumes.
-    sources: [src/farm/core]
     reasons:
       SafeguardDropped: >-
         The cluster drops a field that confines the daemon, such as `hostUsers` before Kubernetes 1.33. No grace period.
@@ -384,7 +385,6 @@ sections:
 
   - title: Events of build projects
     about: "`kubectl describe` shows these for a BuildProject, and those of the sweeper for a cache's claim."
-    sources: [src/farm/core, src/farm/controller]
     reasons:
       DaemonCreated, ScaledUp: The daemon and its cache were created, or the daemon leaves zero.
       GaveWay: No node has capacity for another daemon, so this idle one goes to zero.
@@ -407,7 +407,6 @@ sections:
 
   - title: Cache misses
     about: The insight of a build gives one of these for each of the first three steps that missed the cache.
-    sources: [src/farm/core/insight.rs, src/farm/core/insight, src/farm/history/core/harvest/draft.rs]
     reasons:
       NoCache, FirstBuild: The client asked for no cache, or nothing had run on this cache when the build began.
       NewStep: >-
@@ -421,7 +420,6 @@ sections:
 
   - title: The build command
     about: "`bko-install build` reports one of these as the `reason` of its outcome."
-    sources: [src/farm/cli/build/outcome.rs]
     reasons:
       Succeeded: The build, or the dry run, succeeded. Exit code 0.
       BuilderFailed: The builder ran and failed, and its output says why. The exit code is the builder's.
@@ -438,7 +436,16 @@ sections:
 
   - title: The gateway
     about: The gateway's log and metrics give one of these for each connection that it refuses.
-    enum: {file: src/farm/gateway/outcome.rs, name: RefusalReason, snake_case: true}
+    reasons:
+      not_tls: The first bytes are not TLS, or are a PROXY header from outside `gateway.proxyFrom`.
+      malformed: The ClientHello is malformed or ends early.
+      too_large: The ClientHello has more than 16 KiB.
+      timeout: The ClientHello did not come in time, by default within 10 s.
+      no_sni: The ClientHello names no server.
+      unmatched: No project owns the name.
+      over_limit: A limit of connections is reached.
+      backend_down: The daemon was not ready in time, by default 18 s, may not be woken, or could not be reached.
+      draining: The gateway stopped before the connection was routed.
 
   - title: The console's API
     about: >-
@@ -446,27 +453,4 @@ sections:
       reason like `Failed`. An unknown field of a request is `Invalid`, and a path of a family that is not installed is
       `NotFound`. A 405 has the header `Allow`. A 429 has `Retry-After`, which is 30 s; the hint of a locked-out sign-in
       has the real time. The routing API of the farm has [statuses](http-api.md#statuses) instead.
-    enum: {file: src/base/error/reason.rs, name: Reason}
-
-# Words of the same shape in those sources that are no reasons of ours: kinds, types of conditions, and what
-# Kubernetes and other programs say.
-others: >-
-  ContainerCreating PodInitializing RestoredEarlier SizeRefused SizeTrial UpgradeRequest
-  AbleToScale AccessGranted AllowBucketKey AlwaysAllow ApplyClusterLayout BackupLocation BaseJavaMigration BuildProject
-  BuildProjectStatus CleanupIncompleteUploads ClusterIssuer ColumnLineageDatasetFacet ConfigMap ContainersReady
-  ControllerResizeError CrashLoopBackOff CreateBucket CreateContainerConfigError CreateContainerError CreateKey CronJob
-  DataSet DbUp DeleteBucket DeleteBucketCors DeleteKey DeleteObject DeleteObjects DeletionByTaintManager DenyBucketKey
-  DisruptionTarget DoesNotExist DomainsReady EndpointSlice ErrImageNeverPull ErrImagePull ExposedPorts
-  FailedAttachVolume FailedBinding FailedCreate FailedMount FailureTarget FallbackToLogsOnError FieldsWithoutEffect
-  FinalBackup GetBucketCors GetBucketInfo GetBucketLifecycle GetClusterStatus GetKeyInfo HorizontalPodAutoscaler
-  IfHealthyBudget IfNotPresent ImagePullBackOff ImportKey InvalidImageName LoadBalancer MyBatis NetworkPolicy NoExecute
-  NoSchedule NoSuch NodeResizeError NotTriggerScaleUp ObjectBucket OnBuild OnRootMismatch
-  OutputStatisticsOutputDatasetFacet PackageDeployment PartialEq PersistentVolumeClaim PodDisruptionBudget
-  PodReadyToStartContainers PodScheduled PostStartHookError PreferDualStack PreferNoSchedule PriorityClass ProbeWarning
-  FailJob PodFailurePolicy PreemptionByScheduler ReplicaSet
-  AccessKeyId AssumeRole DurationSeconds GetFederationToken RoleSessionName SecretAccessKey SessionToken StringLike
-  ProvisioningFailed PutBucketCors PutBucketLifecycle ReadWriteOnce RefusedKind ReplicaFailure ReplicatedMergeTree
-  ResourceQuota RoleBinding RollingUpdate RunContainerError RuntimeClass RuntimeDefault ScalingActive SchemaDatasetFacet
-  ServiceAccount StartError StartPeriod StatefulSet StorageClass StoreSecret SuccessfulAttachVolume TriggeredScaleUp
-  UpdateBucket UpdateClusterLayout VerifiedOrigin VolumeReachable VolumeResizing VolumeSnapshot VolumeSnapshotClass
-  BuildProjects JobTypeJobFacet OverLimit VolumeSnapshots WorkingDir WorkloadReady
+    schema: Reason

@@ -87,7 +87,11 @@ async fn every_recorded_exchange_comes_out_the_same_or_differs_as_wanted() {
     assert!(differed.iter().eq(wanted.iter().copied()), "{differed:?} and {wanted:?}");
 }
 
-/// What only `tests/farm/cluster/wire.rs` replays is known, and the page tells it.
+fn differences_in_detail() -> &'static str {
+    include_str!("../compatibility.md").split_once("\n## The differences in detail\n").unwrap().1
+}
+
+/// What is replayed only on a real API server is known, and the page tells it.
 #[test]
 fn every_recorded_group_is_replayed_or_named_with_its_reason() {
     let recorded = replay::recorded();
@@ -95,14 +99,14 @@ fn every_recorded_group_is_replayed_or_named_with_its_reason() {
     assert!(recorded.keys().map(String::as_str).eq(known.iter().copied()), "{recorded:?}");
     let left_out: usize = S3_GROUPS.iter().map(|group| recorded[*group]).sum();
     let all: usize = recorded.values().sum();
-    let (_, page) = crate::compatibility::tables();
+    let page = differences_in_detail();
     assert!(page.contains(&format!("{left_out} of the {all} exchanges")), "{left_out} of {all}");
     assert!(S3_GROUPS.iter().all(|group| page.contains(&format!("`{group}`"))), "{S3_GROUPS:?}");
 }
 
 #[test]
 fn every_difference_is_a_row_of_the_compatibility_page() {
-    let (_, page) = crate::compatibility::tables();
+    let page = differences_in_detail();
     for difference in &DIFFERENCES {
         assert!(page.contains(&format!("| {} |", difference.row)), "{}", difference.row);
     }

@@ -68,7 +68,7 @@ async fn an_identity_is_asked_for_anew_for_every_call() {
 #[ignore = "needs root and BuildKit; run make test"]
 async fn another_audience_may_be_asked_for_and_a_refusal_is_told() {
     let (address, heads) = mint("").await;
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let mut command = farm.build(&["--oidc-audience", "https://farm example"]);
     command
         .env_remove("BUILDKIT_OPERATOR_TOKEN")

@@ -167,7 +167,7 @@ target "linked" {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn print_shows_the_platforms_that_several_daemons_would_build() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let file = farm.path("context/docker-bake.hcl");
     std::fs::write(&file, MIXED_PLATFORMS).unwrap();
     let usual = "heir: amd64; none: amd64 arm64; one: amd64; three: amd64 arm64 arm/v7";

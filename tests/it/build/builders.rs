@@ -36,7 +36,7 @@ impl Farm {
 async fn builds_with(kind: Kind) {
     let farm = Farm::start().await.only(kind);
     farm.dockerfile("ARG WHO\nRUN echo hello $WHO > /result");
-    // The tests share a daemon, which may not name a step that another build has run.
+    // Tests of one process share a daemon, which may not name a step that another build has run.
     let who = format!("WHO=a farm with {kind:?}");
     let args = ["--output", "type=local,dest=out", "--build-arg", &who, "--label", "l=v", "--target", ""];
     let printed = ends_with(0, farm.build(&args)).await;
@@ -367,7 +367,7 @@ async fn the_repository_is_the_context_s_own_and_its_password_stays_at_home() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_dry_run_prints_what_would_be_run_and_calls_nobody() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let args = ["--dry-run", "--arch", "amd64,arm64", "--tag", "r.example.org/shop:1", "--push"];
     for folder in [true, false] {
         let mut command = farm.build(&[&args[..], &["https://user:hunter2@github.com/acme/shop.git"]].concat());

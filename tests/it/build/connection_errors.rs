@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::daemon::{Authority, daemon};
+use super::daemon::Authority;
 use super::farm::{Farm, ends_with};
 use super::refusals::{gives_up, has};
 
@@ -58,10 +58,10 @@ async fn says(answer: &'static [u8]) -> SocketAddr {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn what_will_not_heal_is_not_waited_for() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let unknown_name = says(&[21, 3, 3, 0, 2, 2, 112]).await;
     let handshake_failure = says(&[21, 3, 3, 0, 2, 2, 40]).await;
-    let demanding = demanding(&daemon().authority).await;
+    let demanding = demanding(&farm.authority).await;
     let plain = farm.server.address;
     for (url, part) in [
         (format!("https://localhost:{}", demanding.port()), "the server requires a client certificate"),
@@ -80,7 +80,7 @@ async fn what_will_not_heal_is_not_waited_for() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_gateway_whose_backend_is_away_is_asked_again() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let away = says(&[21, 3, 3, 0, 2, 2, 80]).await;
     let command = |wait: &str| {
         let mut command = farm.build(&["--route-wait", wait]);
@@ -95,7 +95,7 @@ async fn a_gateway_whose_backend_is_away_is_asked_again() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_proxy_that_was_used_is_named_and_its_password_is_not() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let wants = "HTTP/1.1 407 No\r\ncontent-length: 0\r\n\r\n";
     let squid = "HTTP/1.1 403 No\r\ncontent-length: 6\r\n\r\n<html>";
     for (variable, url, answer, code, parts) in [
@@ -132,7 +132,7 @@ async fn a_proxy_that_was_used_is_named_and_its_password_is_not() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn no_answer_commands_the_terminal_of_a_build() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let answer = "HTTP/1.1 400 No\r\ncontent-length: 10\r\n\r\n\x1b[2Jre\u{9b}1m";
     let mut command = farm.build(&[]);
     command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("http://{}", says(answer.as_bytes()).await));

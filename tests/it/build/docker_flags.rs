@@ -15,7 +15,7 @@ async fn routed(farm: &Farm, verb: &str, args: &str) -> (String, String) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_platform_chooses_its_daemon_wherever_it_is_named() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     std::fs::write(farm.path("context/docker-bake.hcl"), "target \"default\" {}\n").unwrap();
     for (verb, args, arches, told) in [
         ("build", "--platform linux/arm64 .", "arm64", " --platform linux/arm64 "),
@@ -71,7 +71,7 @@ async fn both_builders_follow_the_flags_of_docker_build() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn bake_shows_its_definition_without_a_farm() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     std::fs::write(farm.path("context/docker-bake.hcl"), "target \"web\" {}\n").unwrap();
     for (args, want) in [(&["--print", "web"][..], "\"dockerfile\""), (&["--list", "targets"], "web")] {
         let output = ends(farm.verb("bake", args)).await;
@@ -84,7 +84,7 @@ async fn bake_shows_its_definition_without_a_farm() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn the_default_platform_of_docker_counts_where_nothing_else_names_one() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     for (args, arch) in [(&[][..], "arm64"), (&["--platform=linux/amd64"], "amd64"), (&["--arch=amd64"], "amd64")] {
         let mut build = farm.verb("build", &[&["--dry-run"], args].concat());
         build.env_remove("BUILDKIT_OPERATOR_ARCH").env("DOCKER_DEFAULT_PLATFORM", "linux/arm64");

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::daemon::{DOMAIN, daemon, tools};
+use super::daemon::{Authority, DOMAIN, daemon, tools};
 use crate::router::memory::Memory;
 use crate::router::{Server, tokens};
 
@@ -31,6 +31,7 @@ pub(crate) struct Farm {
     pub(crate) machine: TempDir,
     /// Where daemons are.
     pub(crate) gateway: SocketAddr,
+    pub(crate) authority: Authority,
 }
 
 impl Farm {
@@ -40,29 +41,35 @@ impl Farm {
 
     /// With daemons at another address, behind which there is the real one.
     pub(crate) async fn behind(gateway: SocketAddr) -> Self {
-        let farm = Self::at(gateway).await;
+        let farm = Self::at(gateway, daemon().authority.clone()).await;
         farm.memory.let_pods_become_ready();
         farm
     }
 
     /// With daemons that do not wake by themselves.
     pub(crate) async fn asleep() -> Self {
-        Self::at(daemon().address).await
+        Self::at(daemon().address, daemon().authority.clone()).await
     }
 
-    async fn at(gateway: SocketAddr) -> Self {
+    /// For a test that dials no daemon, and so need not start one.
+    pub(crate) async fn without_daemon() -> Self {
+        let farm = Self::at(([127, 0, 0, 1], 1).into(), Authority::new()).await;
+        farm.memory.let_pods_become_ready();
+        farm
+    }
+
+    async fn at(gateway: SocketAddr, authority: Authority) -> Self {
         let memory = Memory::at("buildkit-builds", Some(DOMAIN.to_owned()), gateway.port());
         let memory = Arc::new(memory);
         let server = Server::start(tokens(), &memory, Timeouts::new(Duration::from_secs(180))).await;
-        let farm = Self { memory, server, machine: tempfile::tempdir().unwrap(), gateway };
+        let farm = Self { memory, server, machine: tempfile::tempdir().unwrap(), gateway, authority };
         farm.furnish();
         farm
     }
 
     /// The machine: certificates, tools, an own temporary folder, a context.
     fn furnish(&self) {
-        let daemon = daemon();
-        daemon.authority.client_folder(&daemon.authority, &self.path("certs"));
+        self.authority.client_folder(&self.authority, &self.path("certs"));
         for folder in ["tmp", "home", "docker/cli-plugins", "bin", "context"] {
             std::fs::create_dir_all(self.path(folder)).unwrap();
         }
@@ -189,7 +196,7 @@ impl Farm {
 
     /// A server certificate of the farm.
     pub(crate) fn issue(&self, names: &[&str]) -> (String, String) {
-        daemon().authority.issue(names, ExtendedKeyUsagePurpose::ServerAuth)
+        self.authority.issue(names, ExtendedKeyUsagePurpose::ServerAuth)
     }
 }
 

@@ -23,7 +23,7 @@ impl Farm {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn what_cannot_work_wakes_nobody_and_a_dry_run_says_the_same() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     std::fs::write(farm.path("context/Other"), "FROM scratch\n").unwrap();
     std::fs::create_dir(farm.path("empty")).unwrap();
     let long = "n".repeat(129);
@@ -119,7 +119,7 @@ fn a_command_line_that_cannot_be_parsed_replaces_an_old_result() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_builder_that_fails_is_told_with_its_words() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     farm.remove_tool("docker");
     farm.remove_tool("buildctl");
     std::fs::write(farm.path("bin/docker"), "#!/bin/sh\necho 'docker: no \x1b[31mplugins' >&2\nexit 3\n").unwrap();
@@ -132,7 +132,7 @@ async fn a_builder_that_fails_is_told_with_its_words() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_certificate_that_has_ended_wakes_nobody() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let params = {
         let mut params = rcgen::CertificateParams::new(vec!["client".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2020, 1, 1);
@@ -151,7 +151,7 @@ async fn a_certificate_that_has_ended_wakes_nobody() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn no_line_of_a_secret_becomes_a_name() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     for (variable, line) in [
         ("key=-----BEGIN PRIVATE KEY-----\nhunter2AAAA\n-----END PRIVATE KEY-----\n", 2),
         ("npm=aHVudGVyMg\nhunter2abc=\n", 2),
@@ -216,7 +216,7 @@ fn elsewhere(farm: &Farm, context: &Path) -> Command {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn why_the_context_names_no_repository_is_told() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     let context = farm.path("context");
     let printed = ends_with(2, elsewhere(&farm, &context)).await;
     has(&printed, &["cannot determine the repository: git is not installed", "hint: install git, or pass --repo"]);
@@ -301,7 +301,7 @@ async fn no_help_shows_what_is_secret() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn buildctl_names_the_commit_and_the_branch_unless_it_attests() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     farm.tool("git", &which("git"));
     let commit = ["-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "-q", "--allow-empty", "-m", "a"];
     farm.git(&farm.path("context"), &["init", "-q", "-b", "fix/cart"]);

@@ -64,7 +64,7 @@ async fn a_daemon_that_does_not_wake_is_told_with_its_reason() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_wrong_token_is_told_and_never_shown() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     for (token, hint) in [("hunter2", "rotated"), ("", "fork"), ("a.hunter2.c", "does not accept identity tokens")] {
         let mut command = farm.build(&[RESULT]);
         command.env("BUILDKIT_OPERATOR_TOKEN", token);
@@ -82,7 +82,7 @@ async fn a_wrong_token_is_told_and_never_shown() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_wrong_address_is_told() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     for (url, code, parts) in [
         ("nonsense", 2, &["not a valid routing API address: expected http://HOST:PORT"][..]),
         (
@@ -109,7 +109,7 @@ async fn a_wrong_address_is_told() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn without_a_builder_all_three_are_named_and_nobody_is_woken() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     farm.remove_tool("docker");
     farm.remove_tool("buildctl");
     let printed = ends_with(1, farm.build(&[])).await;
@@ -157,7 +157,7 @@ async fn certificates_of_another_farm_are_told_apart() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn certificates_that_are_none_are_told_before_anybody_is_called() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     std::fs::create_dir(farm.path("empty")).unwrap();
     let mut empty = farm.build(&[]);
     empty.env("BUILDKIT_OPERATOR_CLIENT_CERTS", farm.path("empty"));
@@ -200,7 +200,7 @@ async fn a_name_that_dns_does_not_know_is_told_with_both_ways_on() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn arguments_that_make_no_sense_are_told() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     for (args, part) in [
         (&["--push"][..], "--push requires --tag"),
         (&["--arch", "riscv64"], "--arch amd64 or --arch arm64"),
@@ -220,7 +220,7 @@ async fn arguments_that_make_no_sense_are_told() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_pull_request_from_a_fork_is_told_that_it_has_no_secrets() {
-    let farm = Farm::start().await;
+    let farm = Farm::without_daemon().await;
     // As GitHub hands over variables, but no secrets, and no identity either.
     let mut command = farm.build(&[]);
     farm.certificates_in_variables(&mut command);

@@ -313,7 +313,7 @@ async fn healthy(admin: SocketAddr) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-full PART=release"]
-async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_default() {
+async fn in_release_a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_default() {
     let memory = Memory::of(quantity("gateway", "gateway.resources.limits.memory"));
     let folder = tempfile::tempdir().unwrap();
     let kubeconfig = folder.path().join("kubeconfig");

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use super::farm::{DAEMON, Farm, RawDaemon, config, narrow, noise, prove, proven_pair, read_all, within};
 
 /// Set while the kernel is made to refuse pipes or splices.
-pub(super) const NO_PIPES: &str = "BKO_TEST_NO_PIPES";
+pub(super) const NO_PIPES: &str = "CHILD_HAS_NO_PIPES";
 
 /// Runs the gateway's tests on sockets again, while strace lets a system call fail.
 fn again_with(call: &str, error: &str) {

@@ -16,15 +16,14 @@ use tokio::process::{Child, Command};
 
 use super::farm::{DAEMON, Farm, RawDaemon, limited, narrow, prove, proven_pair, stuff, until, within};
 
-const DAEMON_ADDRESS: &str = "BKO_TEST_DAEMON";
-const SPARE_DESCRIPTORS: &str = "BKO_TEST_SPARE_DESCRIPTORS";
+/// The child is this program again, with any test that starts a [`Process`]. These variables make that call serve.
+const CHILD: &str = "gateway::process::idle_streams_hold_two_descriptors_and_are_spread_over_the_loops";
+const DAEMON_ADDRESS: &str = "CHILD_GATEWAY_DAEMON";
+const SPARE_DESCRIPTORS: &str = "CHILD_GATEWAY_SPARE_DESCRIPTORS";
 
 /// A gateway with two loops and no limits, until its standard input ends.
-#[tokio::test]
-#[ignore = "a process of its own, started by the tests below it"]
-async fn as_a_child_process() {
-    // `--include-ignored` starts it too, without a daemon to relay to.
-    let Ok(daemon) = std::env::var(DAEMON_ADDRESS) else { return };
+#[expect(clippy::print_stdout, reason = "the parent reads the address")]
+async fn serve_as_the_child(daemon: &str) {
     bko_engine::telemetry::start("warn", bko_engine::telemetry::LogFormat::Text);
     let limits = Limits { unidentified: 0, ..Limits::default() };
     let farm = Farm::start(Config { loops: NonZeroU16::new(2), ..limited(limits) }).await;
@@ -55,10 +54,14 @@ impl Process {
 
     /// Started by another program, which becomes the gateway.
     async fn under(launcher: &[&str], spare_descriptors: Option<&str>) -> Self {
+        if let Ok(daemon) = std::env::var(DAEMON_ADDRESS) {
+            serve_as_the_child(&daemon).await;
+            std::process::exit(0);
+        }
         let daemon = RawDaemon::start().await;
         let mut command = Command::new(launcher[0]);
         command.args(&launcher[1..]).arg(std::env::current_exe().unwrap());
-        command.args(["--exact", "gateway::process::as_a_child_process", "--ignored", "--nocapture"]);
+        command.args(["--exact", CHILD, "--nocapture"]);
         command.env(DAEMON_ADDRESS, daemon.address.to_string()).envs(spare_descriptors.map(|n| (SPARE_DESCRIPTORS, n)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().unwrap();

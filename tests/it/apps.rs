@@ -272,7 +272,7 @@ fn the_controller_reads_the_defaults_and_the_documented_values() {
 
 #[test]
 fn what_is_missing_or_wrong_is_refused_with_its_fix() {
-    for (value, fix) in [
+    for (value, fix) in crate::sample([
         ("farm.enabled=false", "set farm.enabled=true"),
         ("identity.dataPath=shared", "set identity.dataPath=project"),
         ("oidc.disable=true", "set oidc.disable=false"),
@@ -285,7 +285,7 @@ fn what_is_missing_or_wrong_is_refused_with_its_fix() {
         ("apps.defaultSize=huge", "apps.defaultSize: the size \"huge\" does not exist"),
         ("apps.quota={pods: many}", "apps.quota.pods: expected a quantity"),
         ("apps.routing.mode=ingress", "apps.routing.domain: is required"),
-    ] {
+    ]) {
         let said = embedded("apps", &[value]).and_then(|rendered| (FAMILY.validate)(&rendered)).unwrap_err();
         assert!(said.to_string().contains(fix), "{value}: {said}");
     }

@@ -107,8 +107,9 @@ fn reference_documents_every_exit_code() {
     for (_, code, _) in CODES {
         assert!(code.is_none_or(is_documented), "{code:?}");
     }
+    let reference = reference();
     for (code, _, _) in CODES {
-        assert!(reference().contains(&format!("\n| {code} | ")));
+        assert!(reference.contains(&format!("\n| {code} | ")));
     }
 }
 
@@ -123,7 +124,7 @@ fn help_of_every_command_is_what_the_reference_shows() {
     let mut paths = Vec::new();
     walk(&root, &mut paths);
     assert!(paths.len() > 8, "{paths:?}");
-    for path in paths {
+    for path in crate::sample(paths) {
         let args: Vec<_> = path.split(' ').skip(1).chain(["--help"]).collect();
         let output = run(&args);
         assert_eq!(output.status.code(), Some(0), "{path}: {}", stderr(&output));
@@ -149,7 +150,7 @@ fn every_command_prints_the_version() {
 
 #[test]
 fn the_help_of_each_verb_begins_with_its_line_of_the_overview() {
-    for verb in commands::command(&PLATFORM).get_subcommands().filter(|verb| !verb.is_hide_set()) {
+    for verb in crate::sample(commands::command(&PLATFORM).get_subcommands().filter(|verb| !verb.is_hide_set())) {
         let help = String::from_utf8(run(&[verb.get_name(), "--help"]).stdout).unwrap();
         let unwrapped = Vec::from_iter(help.split_whitespace()).join(" ");
         assert!(unwrapped.starts_with(&verb.get_about().unwrap().to_string()), "{verb}: {help}");
@@ -250,10 +251,12 @@ fn every_command_has_a_man_page_that_reads_well_and_holds_no_value_of_a_variable
     let mut pages = Vec::new();
     walk(&root, &mut pages);
     assert!(pages.len() > 30 && pages.contains(&"bko-install-certs-rotate".to_owned()), "{pages:?}");
-    for page in pages {
+    for page in &pages {
+        let text = std::fs::read_to_string(dir.join(format!("{page}.1")));
+        assert!(!text.unwrap_or_else(|error| panic!("{page}: {error}")).contains("hunter2"), "{page}");
+    }
+    for page in crate::sample(&pages) {
         let path = dir.join(format!("{page}.1"));
-        let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{page}: {error}"));
-        assert!(!text.contains("hunter2"), "{page}");
         let shown = Command::new("groff").args(["-Kutf8", "-man", "-Tutf8", "-ww"]).arg(&path).output();
         let shown = shown.unwrap_or_else(|error| panic!("groff (`make tools` installs it): {error}"));
         assert!(shown.status.success() && stderr(&shown).is_empty(), "{page}: {}", stderr(&shown));
@@ -377,13 +380,13 @@ fn bash(script: &str) -> Output {
 #[test]
 #[ignore = "needs bash; run make test"]
 fn bash_completes_below_the_first_word() {
-    for (words, cur, want) in [
+    for (words, cur, want) in crate::sample([
         ("bko-install", "", "cluster"),
         ("bko-install cluster", "", "status"),
         ("bko-install cluster", "in", "init"),
         ("bko-install cluster init", "--", "--force-conflicts"),
         ("bko-install certs list", "--", "--output"),
-    ] {
+    ]) {
         let script = format!(
             "source <($BKO completions bash); words=({words}); COMP_WORDS=(\"${{words[@]}}\" '{cur}'); \
              COMP_CWORD=${{#words[@]}}; _bko__install bko-install '{cur}' \"${{words[-1]}}\"; printf '%s\\n' \"${{COMPREPLY[@]}}\""

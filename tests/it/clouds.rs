@@ -184,7 +184,7 @@ fn a_reserved_address_is_where_its_cloud_reads_it() {
             |cloud: &str, more: &[&str]| embedded("apps", &[&DOMAINS, more, &[&format!("cloud={cloud}")]].concat());
         let [ip, allocations, nonsense] =
             ["192.0.2.1", "eipalloc-0a,eipalloc-1b", "mine"].map(|text| format!("{value}.service.address={text}"));
-        for cloud in ["none", "gke", "oci", "ovh"] {
+        for cloud in crate::sample(["ovh", "none", "gke", "oci"]) {
             let rendered = with(cloud, &[&ip]).unwrap();
             let service = body(&rendered, "Service", service);
             assert_eq!(service["spec"]["loadBalancerIP"], "192.0.2.1");
@@ -212,7 +212,7 @@ fn a_reserved_address_is_where_its_cloud_reads_it() {
 fn the_edge_gets_its_clouds_annotations_below_the_users() {
     let edge =
         |set: &[&str]| body(&embedded("apps", &[&DOMAINS, set].concat()).unwrap(), "Service", "bko-edge").clone();
-    for (set, key, want) in [
+    for (set, key, want) in crate::sample([
         (&["cloud=eks"][..], "service.beta.kubernetes.io/aws-load-balancer-nlb-target-type", json!("ip")),
         (&["cloud=gke"], "cloud.google.com/l4-rbs", json!("enabled")),
         (&["cloud=gke", "edge.service.type=NodePort"], "cloud.google.com/l4-rbs", Value::Null),
@@ -228,10 +228,10 @@ fn the_edge_gets_its_clouds_annotations_below_the_users() {
             "loadbalancer.ovhcloud.com/flavor",
             json!("large"),
         ),
-    ] {
+    ]) {
         assert_eq!(edge(set)["metadata"]["annotations"][key], want, "{set:?}");
     }
-    for cloud in ["eks", "gke", "oci", "ovh"] {
+    for cloud in crate::sample(["eks", "gke", "oci", "ovh"]) {
         let request = bko_core::profile::Request::named(cloud, "i:1");
         let (_, values) = bko_core::profile::resolve(&bko_core::family::bundle(&[FAMILY]).unwrap(), &request).unwrap();
         assert_eq!(values.get("cloud"), Some(&json!(cloud)), "in an executable without apps");
@@ -241,14 +241,14 @@ fn the_edge_gets_its_clouds_annotations_below_the_users() {
 #[test]
 fn only_an_edge_that_orders_by_acme_needs_dns_and_it_awaits_what_its_ingress_asks_for() {
     let acme = "edge.certificates.acme.email=ops@example.com";
-    for (set, needs_dns) in [
-        (&[][..], false),
-        (&[acme], true),
+    for (set, needs_dns) in crate::sample([
+        (&[acme][..], true),
+        (&[], false),
         (&[acme, "edge.certificates.issuer=platform"], false),
         (&[acme, "edge.certificates.wildcardSecret=mine"], false),
         (&["edge.certificates.certManager.name=mine"], false),
         (&[acme, "edge.certificates.certManager.name=mine", "edge.certificates.certManager.wildcard=true"], false),
-    ] {
+    ]) {
         let rendered = embedded("apps", &[&DOMAINS, set].concat()).unwrap();
         let entry_points = EntryPoint::all(&rendered);
         let of = |component: &str| entry_points.iter().find(|entry| entry.component == component).unwrap();

@@ -38,7 +38,7 @@ fn later_profiles_win_and_a_base_counts_once() {
     {
         assert_eq!(resolved(&request(profiles, &[])).unwrap().tree()["server"]["replicas"], replicas, "{profiles}");
     }
-    for cloud in ["eks", "gke", "oci", "ovh"] {
+    for cloud in crate::sample(["eks", "gke", "oci", "ovh"]) {
         let both = embedded(&format!("{cloud},apps"), &[]).unwrap();
         assert_eq!(both.profile, format!("{cloud},apps"));
         assert!(both.families.contains("apps"));

@@ -466,8 +466,8 @@ async fn a_full_volume_fails_the_build_and_nothing_hangs() {
 }
 
 #[tokio::test]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn inodes_are_made_room_for_but_not_under_a_build() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_inodes_are_made_room_for_but_not_under_a_build() {
     let fill = "i=0; while [ $i -lt 2500 ]; do i=$((i+1)); : > /f$i; done";
     filled_while_building("size=200m,nr_inodes=4000", &["--inode-threshold", "0.5"], fill, "inodes").await;
 }

@@ -182,7 +182,7 @@ fn self_service_is_off_until_values_name_its_creators() {
 #[test]
 fn no_cluster_role_names_secrets_in_any_rendering() {
     let mut seen = BTreeSet::new();
-    for profile in PLATFORM.bundle().unwrap().profiles.keys() {
+    for profile in crate::sample(PLATFORM.bundle().unwrap().profiles.keys()) {
         for set in [&[][..], &[ON, "delivery.enabled=true", "delivery.cells=[{name: c0, namespace: dk-c0}]"]] {
             let rendered = embedded(profile, set).unwrap();
             for object in &rendered.objects {
@@ -294,7 +294,7 @@ fn a_server_that_runs_is_not_replaced_by_another_major_version() {
 
 #[test]
 fn what_contradicts_itself_is_refused_with_its_fix() {
-    for (profile, set, fix) in [
+    for (profile, set, fix) in crate::sample([
         ("apps", &["console.enabled=false"][..], "the edge needs the console"),
         ("apps", &["console.url=https://c.example/console"], "without a path"),
         ("apps", &["console.url=c.example"], "an address such as https://"),
@@ -303,7 +303,7 @@ fn what_contradicts_itself_is_refused_with_its_fix() {
         ("apps", &["console.oidc.issuer=https://id.example.org"], "set console.oidc.clientId"),
         ("default", &[ON, PROVIDER], "set console.url"),
         ("default", &[ON, PROVIDER, "console.url=https://c.example"], "set console.database.enabled=true"),
-    ] {
+    ]) {
         let said = embedded(profile, set).unwrap_err().to_string();
         assert!(said.contains(fix), "{set:?}: {said}");
     }

@@ -43,7 +43,7 @@ fn its_profile_has_nothing_of_the_farm() {
 
 #[test]
 fn beside_the_farm_it_changes_only_the_list_of_secrets() {
-    for profile in PLATFORM.bundle().unwrap().profiles.keys().filter(|name| *name != "delivery") {
+    for profile in crate::sample(PLATFORM.bundle().unwrap().profiles.keys().filter(|name| *name != "delivery")) {
         let both = rendered(profile, vec!["delivery.enabled=true".into(), CELLS.into()]);
         assert!(both.families.is_superset(&BTreeSet::from(["delivery".to_owned(), "farm".to_owned()])));
         // The console gets a further part, and Prometheus further alerts and targets.

@@ -245,7 +245,7 @@ fn go_collects_seldom_and_below_the_limit_of_the_pod() {
         json!(["GOGC", "GOMEMLIMIT"].map(|name| list(env).find(|one| one["name"] == name).map(|one| &one["value"])))
     };
     assert_eq!(collector(&[]), json!(["300", "805306368"]));
-    for (limit, bytes) in [("1.5Gi", "1207959552"), ("1G", "750000000"), ("2000000000", "1500000000")] {
+    for (limit, bytes) in crate::sample([("1.5Gi", "1207959552"), ("1G", "750000000"), ("2000000000", "1500000000")]) {
         let set = format!("edge.resources.limits.memory={limit}");
         assert_eq!(collector(&[set.as_str()]), json!(["300", bytes]), "{limit}");
     }
@@ -267,7 +267,7 @@ fn a_change_of_either_file_replaces_the_pods_and_no_other_does() {
 fn installer_and_controller_agree_on_issuer_and_wildcard() {
     use CertificateSource as Source;
     let secret = Source::Secret { secret: "star".into(), version: String::new() };
-    for (set, issuer, is_wildcard, source) in [
+    for (set, issuer, is_wildcard, source) in crate::sample([
         (&[][..], Issuer::Platform, true, Source::Platform),
         (&[EMAIL], Issuer::Acme, false, Source::Acme),
         (&[EMAIL, "edge.certificates.issuer=platform"], Issuer::Platform, true, Source::Platform),
@@ -276,7 +276,7 @@ fn installer_and_controller_agree_on_issuer_and_wildcard() {
         (&[EMAIL, SOLVER], Issuer::Acme, true, Source::CertManager),
         (&["edge.certificates.acme.acceptTerms=true", SOLVER], Issuer::Acme, true, Source::CertManager),
         (&[EMAIL, "edge.certificates.wildcardSecret=star"], Issuer::Acme, true, secret),
-    ] {
+    ]) {
         let rendered = apps(&[&[DOMAIN], set].concat());
         let settings = configuration(&rendered).unwrap().edge;
         assert_eq!((settings.issuer, settings.wildcard), (issuer, is_wildcard), "{set:?}");
@@ -301,12 +301,12 @@ fn a_solver_gets_an_issuer_for_each_directory() {
         name
     };
     assert_ne!(made("https://staging.example.org/dir"), made("https://ca.example.org/dir"));
-    for (set, fix) in [
+    for (set, fix) in crate::sample([
         (&[DOMAIN, EMAIL, SOLVER, ISSUER][..], "leave out edge.certificates.certManager.name"),
         (&[DOMAIN, SOLVER], "set edge.certificates.acme.email"),
         (&[SOLVER], "set apps.routing.domain"),
         (&[DOMAIN, EMAIL, SOLVER, "edge.certificates.wildcardSecret=a"], "wildcardSecret or edge.certificates.dns01"),
-    ] {
+    ]) {
         let said = embedded("apps", set).unwrap_err().to_string();
         assert!(said.contains(fix), "{set:?}: {said}");
     }
@@ -415,7 +415,7 @@ fn whatever_requests_depend_on_is_spread_and_holds_up_no_drain_while_it_is_broke
 
 #[test]
 fn what_contradicts_itself_is_refused_with_its_fix() {
-    for (set, fix) in [
+    for (set, fix) in crate::sample([
         ("edge.proxyProtocol=true", "set edge.trustedProxies"),
         ("edge.service.sourceRanges=192.0.2.0/24", "set edge.service.type=LoadBalancer"),
         ("edge.service.type=ClusterIP,edge.service.nodePorts.http=30080", "set edge.service.type=NodePort"),
@@ -434,7 +434,7 @@ fn what_contradicts_itself_is_refused_with_its_fix() {
         ("edge.certificates.acme.directory=http://ca.example.org/dir", "a URL such as https://"),
         ("edge.certificates.certManager.kind=clusterissuer", "a kind such as"),
         ("edge.domains.resolvers=dns.example.org", "an address such as 192.0.2.53"),
-    ] {
+    ]) {
         let said = embedded("apps", &[set]).unwrap_err().to_string();
         assert!(said.contains(fix), "{set}: {said}");
     }

@@ -203,14 +203,13 @@ const WITHOUT_OBJECTS: [(&str, &str); 4] = [
     ("console.ownerLink", "it decides what `init` prints"),
 ];
 
-/// A tenth of them; the part `variants` tries all.
+/// Each costs a rendering of the whole platform.
 #[test]
-fn every_value_of_the_profiles_changes_something() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_every_value_of_the_profiles_changes_something() {
     let bundle = PLATFORM.bundle().unwrap();
     let (mut idle, mut contexts) = (Vec::new(), BTreeMap::new());
-    // Each costs a rendering of the whole platform.
-    let step = bundle.values.len() / bko_testkit::repetitions(bundle.values.len());
-    for (name, declared) in bundle.values.iter().step_by(step) {
+    for (name, declared) in &bundle.values {
         let mut values: BTreeMap<String, Value> =
             context(name).into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let render = || rendered(&values).unwrap_or_else(|why| panic!("{name}, before: {why}"));

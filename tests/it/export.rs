@@ -216,7 +216,7 @@ fn secrets_are_left_out_and_named() {
 
 #[test]
 fn no_form_holds_a_secret() {
-    for form in FORMS {
+    for form in crate::sample(FORMS) {
         let files = exported(form);
         assert!(objects(&files, |_| true).iter().all(|object| object["kind"] != "Secret"));
         for (name, text) in &files {
@@ -228,7 +228,8 @@ fn no_form_holds_a_secret() {
 #[test]
 fn a_second_export_gives_the_same_bytes_and_drops_what_is_gone() {
     let dir = tempfile::tempdir().unwrap();
-    for form in FORMS {
+    // Two at the least, so that one replaces another.
+    for form in [FORMS[0]].into_iter().chain(crate::sample(&FORMS[1..]).copied()) {
         // Into the folder of the form before.
         assert!(export(dir.path(), form).status.success());
         let first = files(dir.path());
@@ -320,7 +321,7 @@ fn objects_and_applications_of_argo_cd_are_in_waves() {
 #[test]
 fn what_holds_data_is_marked_against_a_prune_in_every_form_and_family() {
     let all = ["--profile=apps", "--set=delivery.enabled=true", "--set=mirror.enabled=true"];
-    for form in FORMS {
+    for form in crate::sample([FORMS[2], FORMS[0], FORMS[1], FORMS[3]]) {
         let files = exported(&[form, &all].concat());
         let holds_data = |object: &&Value| {
             ["Namespace", "CustomResourceDefinition", "PersistentVolumeClaim", "Secret"]
@@ -385,7 +386,9 @@ fn who_replaces_an_export_of_another_layout_is_told_what_to_do() {
 /// Least privilege: by name, and what the step makes, nothing else.
 #[test]
 fn the_step_may_touch_the_secrets_that_it_makes_and_no_others() {
-    for set in [&[][..], &["auth.open=true"], &["certs.mode=cert-manager"], &["certs.daemonSecretName=other"]] {
+    for set in
+        crate::sample([&[][..], &["auth.open=true"], &["certs.mode=cert-manager"], &["certs.daemonSecretName=other"]])
+    {
         let set: Vec<&str> = set.iter().flat_map(|value| ["--set", value]).collect();
         let files = exported(&[FORMS[0], &set].concat());
         let all = objects(&files, |_| true);

@@ -8,7 +8,7 @@ use bko_core::profile::{self, Request};
 use bko_install::PLATFORM;
 
 pub(crate) fn rendered(profile: &str, set: Vec<String>) -> Rendered {
-    let bundle = PLATFORM.bundle().unwrap();
+    let bundle = crate::rendering::lean_bundle();
     let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named(profile, "i:1") }).unwrap();
     manifest::render(bundle, &profile, &values).unwrap()
 }

@@ -101,7 +101,7 @@ fn flags_and_values_reach_kind() {
 #[test]
 fn wrong_input_is_refused_before_a_cluster_is_made() {
     let kind = Kind::with_clusters("");
-    for (flags, words) in [
+    for (flags, words) in crate::sample([
         ("--name=My_Cluster", "at most 49 characters from a-z and 0-9"),
         (&format!("--name={}", "a".repeat(50)), "at most 49"),
         ("--workers=17", "--workers"),
@@ -115,7 +115,7 @@ fn wrong_input_is_refused_before_a_cluster_is_made() {
         ("--set=edge.replica=1", "edge.replicas"),
         ("--profile=dev", "use the profile `local`"),
         ("--workers=1 --set=edge.service.externalTrafficPolicy=Local", "set it to Cluster"),
-    ] {
+    ]) {
         kind.refuses(&format!("create {flags}"), 2, &[words]);
     }
     assert!(!kind.read("calls").contains("create"));
@@ -124,7 +124,7 @@ fn wrong_input_is_refused_before_a_cluster_is_made() {
 #[test]
 fn what_stops_kind_is_told_with_its_mend() {
     let [http, rootless] = ["--http-port 8080", "ip_unprivileged_port_start=80`"];
-    for (verb, said, meaning, mend) in [
+    for (verb, said, meaning, mend) in crate::sample([
         (
             "get",
             "Cannot connect to the Docker daemon at unix:///var/run/docker.sock.",
@@ -143,7 +143,7 @@ fn what_stops_kind_is_told_with_its_mend() {
         ("create", "rootlessport cannot expose privileged port 80", "below 1024", rootless),
         ("create", "Failed to bind port 80 (Permission denied)", "below 1024", rootless),
         ("create", "no space left on device", "cannot create cluster \"bko\"\n", "known-issues"),
-    ] {
+    ]) {
         let kind = Kind::with_clusters("");
         let command = "command \"docker run -e HTTP_PROXY=me:hunter2@proxy\" failed with error: exit status 125";
         kind.write(&format!("{verb}.fails"), &format!("ERROR: failed: {command}\n\nCommand Output: {said}\n"));

@@ -1,5 +1,9 @@
 //! Everything that needs no cluster: rendering, plans, the command line, and
 //! sockets on loopback.
+//!
+//! Each test may run in a process of its own, beside others. A test that only a long part runs is marked
+//! `#[ignore = "make test-full PART=…"]`, and its name begins with `in_variants_`, `in_release_` or `in_soak_`.
+//! A loop over costly cases of one feature takes a [`sample`].
 
 #![allow(
     clippy::unwrap_used,
@@ -88,6 +92,11 @@ async fn within<T>(work: impl Future<Output = T>) -> T {
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let look = async || if holds().await { Ok(()) } else { Err(anyhow::anyhow!("it does not hold")) };
     bko_testkit::eventually(what, look).await.unwrap();
+}
+
+/// Every case in the part `variants`. Otherwise the first, the fifth, the ninth and so on.
+fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    cases.into_iter().step_by(if bko_testkit::Part::Variants.runs() { 1 } else { 4 })
 }
 
 /// So many cases of a property. They are the same in every run, but for a soak.

@@ -126,7 +126,7 @@ fn a_rendered_chart_is_exported_as_it_is_and_without_its_secret() {
 
 #[test]
 fn a_short_image_name_moves_to_where_a_bundle_pushes_it() {
-    for image in ["nginx:1.27", "docker.io/nginx:1.27", "docker.io/library/nginx:1.27"] {
+    for image in crate::sample(["nginx:1.27", "docker.io/nginx:1.27", "docker.io/library/nginx:1.27"]) {
         let home = home(&[("shop/all.yaml", &CHART.replace("quay.io/acme/shop:latest", image))]);
         let objects = exported(home.path(), &["--set", "images.registry=mirror.example"]);
         let container = &of_shop(&objects)[2]["spec"]["template"]["spec"]["containers"][0];
@@ -148,7 +148,7 @@ fn what_would_be_misread_is_refused_with_its_place() {
     let profile = |old: &str, new: &str| ("mine.yaml", PROFILE.replace(old, new));
     let file = |name: &'static str, text: &str| (name, text.to_owned());
     let object = |kind: &str, metadata: &str| format!("apiVersion: v1\nkind: {kind}\nmetadata: {{{metadata}}}\n");
-    for ((name, text), expected) in [
+    for ((name, text), expected) in crate::sample([
         (file("shop/sub/kustomization.yaml", ""), "`kustomize build`"),
         (file("shop/more.yaml", "\n"), "shop/more.yaml: the file is empty"),
         (file("shop/Chart.yaml", ""), "is a Helm chart"),
@@ -166,7 +166,7 @@ fn what_would_be_misread_is_refused_with_its_place() {
         (profile("group: example.org, ", ""), "it has no Widget of group \"\""),
         (profile("size: 1", "size: 1.5"), "value \"size\": expected a string, an integer"),
         (profile("extends: dev", "extends: dev\npatches: [{path: p.yaml}]"), "\"p.yaml\" does not exist"),
-    ] {
+    ]) {
         let home = home(&[("empty/all.yaml", "# Nothing.\n"), (name, text.as_str())]);
         let output = export(home.path(), &[]);
         let said = String::from_utf8_lossy(&output.stderr);

@@ -7,7 +7,6 @@ use bko_core::derive::NODES;
 use bko_core::manifest;
 use bko_core::preflight::requirements::{Listed, Observed};
 use bko_core::profile::{self, Request};
-use bko_install::PLATFORM;
 use serde_json::{Value, json};
 
 use crate::apps::{apps, body, find, list, pod};
@@ -20,7 +19,7 @@ const RELAY_CONFIG: &str = "ConfigMap bko-apps/registry-relay";
 fn a_pushed_image_with_a_login_is_relayed_and_the_wait_stays_on() {
     let set = vec!["images.repository=r.example/team/bko".to_owned(), "images.makePullSecret=true".to_owned()];
     let request = Request { set, ..Request::named("apps", "docker.io/library/bko-install:1") };
-    let bundle = PLATFORM.bundle().unwrap();
+    let bundle = crate::rendering::lean_bundle();
     let (profile, mut values) = profile::resolve(bundle, &request).unwrap();
     values.pin_image("r.example/team/bko:2");
     let rendered = manifest::render(bundle, &profile, &values).unwrap();
@@ -75,7 +74,7 @@ fn the_daemon_of_a_preview_reaches_no_relayed_image_but_the_default_builder() {
 
 #[test]
 fn an_upgrade_neither_renames_images_nor_adds_ours_to_the_pods_of_apps() {
-    let bundle = PLATFORM.bundle().unwrap();
+    let bundle = crate::rendering::lean_bundle();
     let server = json!({
         "metadata": {"annotations": {"k3s.io/node-args": r#"["server"]"#}},
         "status": {"nodeInfo": {"kubeletVersion": "v1.36.3+k3s1"}},

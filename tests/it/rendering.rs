@@ -7,6 +7,8 @@
     reason = "a test fails by panicking, and, on request, rewrites what is generated"
 )]
 
+use std::sync::LazyLock;
+
 use bko_core::bundle::Bundle;
 use bko_core::emit::to_yaml;
 use bko_core::fault::Faults;
@@ -31,9 +33,33 @@ use serde_json::{Value, json};
 
 const IMAGE: &str = "registry.example.com/bko-install:1.2.3";
 
+/// The executable's bundle. Outside the part `variants`, the definitions of apps and of delivery lack their schemas,
+/// which take half the time of a rendering. The tests of `export` and of the reference read them whole.
+pub(crate) fn lean_bundle() -> &'static Bundle {
+    static LEAN: LazyLock<Bundle> = LazyLock::new(|| {
+        let mut bundle = PLATFORM.bundle().unwrap().clone();
+        for name in ["apps-crd", "delivery-crd"] {
+            for (_, text) in &mut bundle.components.get_mut(name).unwrap().files {
+                *text = without_schemas(text);
+            }
+        }
+        bundle
+    });
+    if bko_testkit::Part::Variants.runs() { PLATFORM.bundle().unwrap() } else { &LEAN }
+}
+
+fn without_schemas(definitions: &str) -> String {
+    let mut is_inside = false;
+    let kept = definitions.split_inclusive('\n').filter(|line| {
+        is_inside = *line == "      schema:\n" || is_inside && (line.starts_with("       ") || *line == "\n");
+        !is_inside
+    });
+    kept.collect()
+}
+
 pub(crate) fn embedded(profile: &str, set: &[&str]) -> Result<Rendered, Faults> {
     let request = Request { set: set.iter().map(|s| (*s).to_owned()).collect(), ..Request::named(profile, IMAGE) };
-    let bundle = PLATFORM.bundle().unwrap();
+    let bundle = lean_bundle();
     let (profile, values) = profile::resolve(bundle, &request)?;
     manifest::render(bundle, &profile, &values)
 }
@@ -971,7 +997,7 @@ fn scalars_are_rendered_unescaped() {
 #[test]
 fn what_a_server_would_refuse_is_not_rendered() {
     let domain = "gateway.domains=a.test";
-    for name in ["gateway.wakesPerSource", "projects.idleSeconds", "api.rateBurst"] {
+    for name in crate::sample(["gateway.wakesPerSource", "projects.idleSeconds", "api.rateBurst"]) {
         let set = &format!("{name}=99999999999");
         let faults = server_config::check(&embedded("default", &[domain, set]).unwrap()).unwrap_err().to_string();
         assert!(faults.contains(&format!("the server would reject \"config.json\": {name}: ")), "{faults}");

@@ -53,7 +53,7 @@ fn the_old_pod_gives_up_the_nodes_ports_before_a_new_one_is_waited_for() {
 #[test]
 fn a_domain_gets_acme_and_an_address_alone_gets_names_and_the_platforms_authority() {
     let (own, spelled) = ("apps.example.org", "203-0-113-7.sslip.io");
-    for (set, domain, issuer, says) in [
+    for (set, domain, issuer, says) in crate::sample([
         (&[ADDRESS, DOMAIN][..], own, Issuer::Acme, "whose terms"),
         (&[ADDRESS, DOMAIN, "edge.certificates.issuer=platform"], own, Issuer::Platform, "cluster ca"),
         (&[ADDRESS, DOMAIN, "edge.certificates.acme.acceptTerms=false"], own, Issuer::Platform, "cluster ca"),
@@ -63,7 +63,7 @@ fn a_domain_gets_acme_and_an_address_alone_gets_names_and_the_platforms_authorit
         (&["edge.publicAddress=10.0.0.7"], "10-0-0-7.sslip.io", Issuer::Platform, "--set edge.publicAddress="),
         (&["edge.publicAddress=2001:db8::"], "2001-db8-0-0-0-0-0-0.sslip.io", Issuer::Platform, "browsers warn"),
         (&[ADDRESS, "edge.hostPorts=false"], "apps.localhost", Issuer::Platform, "port-forward"),
-    ] {
+    ]) {
         let rendered = server(set);
         let (config, said) = (configuration(&rendered).unwrap(), format!("{:?}", next_steps(&rendered).lines));
         assert_eq!((config.routing.domain.as_str(), config.edge.issuer), (domain, issuer), "{set:?}");

@@ -48,8 +48,8 @@ fn audit(cache: &Path, mirror: &str) -> Output {
 }
 
 #[test]
-#[ignore = "needs git and cargo-deny; run make test"]
-fn an_advisory_of_a_crate_that_we_use_fails_the_audit() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_an_advisory_of_a_crate_that_we_use_fails_the_audit() {
     let (cache, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let refused = audit(cache.path(), &mirror(folder.path(), ">= 99.0.0"));
     let said = String::from_utf8_lossy(&refused.stderr).into_owned() + &String::from_utf8_lossy(&refused.stdout);
@@ -58,8 +58,8 @@ fn an_advisory_of_a_crate_that_we_use_fails_the_audit() {
 }
 
 #[test]
-#[ignore = "needs git and cargo-deny; run make test"]
-fn an_advisory_that_our_version_has_mended_does_not() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_an_advisory_that_our_version_has_mended_does_not() {
     let (cache, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let passed = audit(cache.path(), &mirror(folder.path(), ">= 1.0.0"));
     assert!(passed.status.success(), "{}", String::from_utf8_lossy(&passed.stderr));

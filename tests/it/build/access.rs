@@ -218,7 +218,8 @@ async fn a_tunnel_reaches_a_daemon_that_only_the_proxy_can_find() {
         command.env_remove("BUILDKIT_OPERATOR_GATEWAY_IP").env("BUILDKIT_OPERATOR_TUNNEL", "1").env(variable, proxy);
         command
     };
-    for (builder, variable) in [("buildx", "BUILDKIT_OPERATOR_HTTP_PROXY"), ("buildctl", "https_proxy")] {
+    for (builder, variable) in crate::sample([("buildx", "BUILDKIT_OPERATOR_HTTP_PROXY"), ("buildctl", "https_proxy")])
+    {
         let (address, heads) = proxy().await;
         let mut command = build(builder, variable, &address.to_string());
         command.env("http_proxy", format!("http://{address}")).env("BUILDKIT_OPERATOR_ALLOW_HTTP", "1");

@@ -75,7 +75,7 @@ async fn what_cannot_be_baked_wakes_nobody() {
         (&["--context", "x"], &["bake does not support --context"]),
         (&["--secret", "hunter2"], &["--secret 1 is not NAME=VALUE"]),
     ] {
-        for dry_run in [&[][..], &["--dry-run"]] {
+        for dry_run in crate::sample([&[][..], &["--dry-run"]]) {
             let printed = ends_with(2, farm.verb("bake", &[dry_run, args].concat())).await;
             has(&printed, parts);
             assert!(!printed.contains("hunter2"), "{printed}");
@@ -111,7 +111,7 @@ async fn however_a_bake_ends_it_is_released() {
     farm.has_result("BuilderFailed", 1);
     farm.is_clean();
     farm.dockerfile("RUN echo \"be\"gun && sleep 60 && echo x > /result");
-    for (signal, code) in [("INT", 130), ("TERM", 143)] {
+    for (signal, code) in crate::sample([("INT", 130), ("TERM", 143)]) {
         let mut build = Running::start(farm.verb("bake", &["--no-cache", "--progress", "plain"]));
         build.until("begun").await;
         assert_eq!(farm.inflight(), 1);
@@ -124,8 +124,8 @@ async fn however_a_bake_ends_it_is_released() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn several_architectures_are_baked_on_a_daemon_each() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_several_architectures_are_baked_on_a_daemon_each() {
     let farm = Farm::behind(two_daemons("buildkitd-p2611681bb1b2345e").await).await;
     std::fs::write(farm.path("context/Dockerfile"), "FROM scratch\nCOPY Dockerfile /\n").unwrap();
     std::fs::write(farm.path("context/docker-bake.hcl"), "target \"default\" {}\n").unwrap();
@@ -171,7 +171,7 @@ async fn print_shows_the_platforms_that_several_daemons_would_build() {
     let file = farm.path("context/docker-bake.hcl");
     std::fs::write(&file, MIXED_PLATFORMS).unwrap();
     let usual = "heir: amd64; none: amd64 arm64; one: amd64; three: amd64 arm64 arm/v7";
-    for (args, want) in [
+    for (args, want) in crate::sample([
         ("default", usual),
         ("--file -", usual),
         ("none", "none: amd64 arm64"),
@@ -180,7 +180,7 @@ async fn print_shows_the_platforms_that_several_daemons_would_build() {
         ("none one --set one.platform+=linux/386", "none: amd64 arm64; one: 386 amd64"),
         ("linked", "linked: arm/v7; none: amd64 arm64 arm/v7"),
         ("one --platform linux/386", "one: 386 amd64 arm64"),
-    ] {
+    ]) {
         let mut command = farm.verb("bake", &["--print", "--arch", "amd64,arm64"]);
         command.args(args.split(' ')).stdin(std::fs::File::open(&file).unwrap());
         let output = ends(command).await;
@@ -209,7 +209,7 @@ async fn each_target_is_baked_for_its_own_platforms_from_a_local_or_remote_file(
     let url = format!("http://{}/docker-bake.hcl", listener.local_addr().unwrap());
     let router = axum::Router::new().fallback(move || std::future::ready(definition.clone()));
     tokio::spawn(axum::serve(listener, router).into_future());
-    for source in ["--file=docker-bake.hcl", &url] {
+    for source in crate::sample(["--file=docker-bake.hcl", &url]) {
         let args = [&["--arch=amd64,arm64", "--progress=plain", source][..], &targets].concat();
         let printed = ends_with(0, farm.verb("bake", &args)).await;
         let possible = targets.iter().flat_map(|name| ["amd64", "arm64", "arm"].map(|arch| format!("{name}-{arch}")));

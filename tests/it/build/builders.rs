@@ -56,8 +56,8 @@ async fn docker_buildx_builds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn buildx_by_itself_builds() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_buildx_by_itself_builds() {
     builds_with(Kind::Buildx).await;
 }
 
@@ -265,7 +265,7 @@ async fn the_lines_of_a_dry_run_make_one_builder_with_a_node_for_each_architectu
 async fn a_stage_is_built_on_the_daemon_of_the_project_and_a_target_on_its_own() {
     let farm = Farm::start().await;
     farm.dockerfile("RUN echo staged > /result");
-    for builder in ["buildx", "buildctl"] {
+    for builder in crate::sample(["buildx", "buildctl"]) {
         let args = ["--builder", builder, "--stage", "build", "--output", "type=local,dest=stage"];
         ends_with(0, farm.build(&args)).await;
         assert!(farm.path("context/stage/bin/busybox").exists(), "{builder} built another stage");
@@ -284,7 +284,7 @@ async fn a_stage_is_built_on_the_daemon_of_the_project_and_a_target_on_its_own()
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_build_that_fails_leaves_no_digest_of_an_earlier_one() {
-    for kind in [Kind::Buildctl, Kind::Docker] {
+    for kind in crate::sample([Kind::Buildctl, Kind::Docker]) {
         let farm = Farm::start().await.only(kind);
         let args = ["--output", "type=image,name=shop", "--digest-file", "digest", "--metadata-file", "metadata.json"];
         let files = ["context/digest", "context/metadata.json"].map(|file| farm.path(file));

@@ -209,13 +209,14 @@ fn every_input_of_our_action_reaches_its_script_by_a_variable() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn forgejo_builds() {
-    actions("forgejo.yaml", true).await;
-    actions("forgejo.yaml", false).await;
+    for token in crate::sample([false, true]) {
+        actions("forgejo.yaml", token).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn forgejo_builds_with_curl() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_forgejo_builds_with_curl() {
     actions("forgejo-curl.yaml", false).await;
     actions("forgejo-curl.yaml", true).await;
 }
@@ -261,8 +262,9 @@ async fn gitlab(name: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn gitlab_builds() {
-    gitlab("gitlab.yaml").await;
-    gitlab("gitlab-curl.yaml").await;
+    for name in crate::sample(["gitlab.yaml", "gitlab-curl.yaml"]) {
+        gitlab(name).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -299,7 +301,7 @@ async fn curl_and_buildx_build_and_release_however_it_ends() {
     ci.farm.is_clean();
 
     ci.farm.dockerfile("RUN echo \"be\"gun && sleep 60 && echo x > /result");
-    for (signal, code) in [("TERM", 143), ("INT", 130)] {
+    for (signal, code) in crate::sample([("TERM", 143), ("INT", 130)]) {
         let mut build = Running::start(curl_script(&ci, &["--no-cache", "."]));
         build.until("begun").await;
         build.signal(signal);
@@ -373,7 +375,7 @@ async fn the_script_honours_every_variable() {
         (vec![own("NAME", &blank), own("SECRETS", ""), own("TOKEN", " s3cret\n")], KEY.to_owned(), ""),
         (vec![own("REPO", "https://oauth2:hunter2@github.com/Acme/Shop.git")], KEY.to_owned(), ""),
     ];
-    for (variables, key, told) in cases {
+    for (variables, key, told) in crate::sample(cases) {
         for shell in ["dash", "bash"] {
             let before = farm.memory.seen().persisted;
             let _ = std::fs::remove_file(farm.path("home/docker"));

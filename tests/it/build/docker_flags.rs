@@ -17,7 +17,7 @@ async fn routed(farm: &Farm, verb: &str, args: &str) -> (String, String) {
 async fn a_platform_chooses_its_daemon_wherever_it_is_named() {
     let farm = Farm::without_daemon().await;
     std::fs::write(farm.path("context/docker-bake.hcl"), "target \"default\" {}\n").unwrap();
-    for (verb, args, arches, told) in [
+    for (verb, args, arches, told) in crate::sample([
         ("build", "--platform linux/arm64 .", "arm64", " --platform linux/arm64 "),
         ("build", ". -- --platform linux/arm64", "arm64", " --platform linux/arm64 "),
         ("build", ". -- --platform=linux/arm64/v8 --pull", "arm64", " --platform linux/arm64/v8 --pull "),
@@ -31,7 +31,7 @@ async fn a_platform_chooses_its_daemon_wherever_it_is_named() {
         ("bake", "--platform linux/arm64", "arm64", "*.platform=linux/arm64"),
         ("bake", "--set *.platform=linux/arm64", "arm64", "*.platform=linux/arm64"),
         ("bake", "--pull -q -- --set *.platform=linux/arm64", "arm64", " --progress quiet --pull"),
-    ] {
+    ]) {
         let (got, printed) = routed(&farm, verb, args).await;
         assert_eq!(got, arches, "{args}: {printed}");
         has(&printed, &[told]);

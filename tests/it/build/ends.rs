@@ -69,8 +69,8 @@ async fn a_client_that_is_stopped_while_it_waits_leaves_no_build() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn with_certificates_in_variables_nothing_is_left_either() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_with_certificates_in_variables_nothing_is_left_either() {
     let farm = Farm::start().await;
     farm.dockerfile(SLOW);
     let mut command = farm.build(&["--no-cache"]);

@@ -188,7 +188,7 @@ async fn a_secret_of_several_lines_reaches_the_build_whole() {
     );
     let key = "-----BEGIN PRIVATE KEY-----\nAAAA,b\nabc=\n-----END PRIVATE KEY-----\n";
     std::fs::write(farm.path("lines"), "npm=a,b=c\n").unwrap();
-    for builder in ["buildx", "buildctl"] {
+    for builder in crate::sample(["buildx", "buildctl"]) {
         let flag = format!("key={key}");
         let args = ["--builder", builder, "--no-cache", "--output", "type=local,dest=out"];
         let mut inline = farm.build(&[&args[..], &["--secret", &flag]].concat());
@@ -266,7 +266,7 @@ async fn why_the_context_names_no_repository_is_told() {
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_name_without_an_export_is_warned_of() {
     let farm = Farm::start().await;
-    for builder in ["buildx", "buildctl"] {
+    for builder in crate::sample(["buildx", "buildctl"]) {
         let args = ["--builder", builder, "--tag", "shop:1"];
         let warning = "warning: the image is not exported, so --tag has no effect";
         has(&ends_with(0, farm.build(&args)).await, &[warning]);

@@ -84,8 +84,8 @@ async fn one_that_stays_away_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn a_program_reads_of_it_in_json_only() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_a_program_reads_of_it_in_json_only() {
     let cutter = Cutter::start(0).await;
     let farm = Farm::behind(cutter.address).await;
     let printed = ends_with(1, farm.build(&[RESULT, "--progress=rawjson"])).await;
@@ -98,7 +98,7 @@ async fn a_program_reads_of_it_in_json_only() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BuildKit; run make test"]
 async fn a_builder_that_finds_no_daemon_has_begun_nothing() {
-    for builder in ["buildx", "buildctl"] {
+    for builder in crate::sample(["buildx", "buildctl"]) {
         // Ours is let through, the builder's are not.
         let cutter = Cutter::start(1).await;
         let farm = Farm::behind(cutter.address).await;

@@ -27,7 +27,9 @@ fn value(flags: &str, name: &str) -> Value {
 #[test]
 #[ignore = "needs bash; run make test"]
 fn files_come_with_commas_and_from_standard_input() {
-    for (flags, want) in [("-f a,b", 4), ("-f b,a", 3), ("-f c,d", 5), ("-f -", 6), ("-f a,-", 6), ("-f - -f b", 4)] {
+    for (flags, want) in
+        crate::sample([("-f a,b", 4), ("-f b,a", 3), ("-f c,d", 5), ("-f -", 6), ("-f a,-", 6), ("-f - -f b", 4)])
+    {
         assert_eq!(value(flags, "server.replicas"), want, "{flags}");
     }
     assert_eq!(value("-f a,b", "server.podAnnotations"), json!({"team": "ci"}));

@@ -60,7 +60,7 @@ fn every_verb_keeps_the_rules() {
         assert!(all.iter().any(|(path, _)| path == name), "there is no verb {name}");
     }
     let mut suggested = std::collections::BTreeMap::new();
-    for (path, verb) in all {
+    for (path, verb) in crate::sample(all) {
         takes_json(path, verb);
         let examples = examples(verb);
         assert!(!examples.is_empty() || !MOST_USED.contains(&path), "{path} has no example");
@@ -139,7 +139,7 @@ fn the_verbs_of_the_console_work_below_app_and_are_hidden_there() {
 
 #[test]
 fn a_slip_between_families_gets_a_tip() {
-    for (line, tip) in [
+    for (line, tip) in crate::sample([
         ("status", "'bko-install cluster status'"),
         ("backup", "did you mean 'bko-install cluster backup' or 'bko-install app volumes backup' or"),
         ("logs", "'bko-install pkg logs'"),
@@ -164,7 +164,7 @@ fn a_slip_between_families_gets_a_tip() {
         ("cluster status -n bko", "with '--namespace'"),
         ("pkg status -a shop", "does not work on apps"),
         ("server --roles nope", "or packages,migrations or"),
-    ] {
+    ]) {
         let said = refusal(line);
         assert!(said.contains("tip: ") && said.contains(tip), "{line}: {said}");
     }

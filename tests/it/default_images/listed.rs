@@ -38,7 +38,7 @@ fn resolved(request: &Request) -> Values {
 }
 
 fn rendered(request: &Request) -> (Values, Rendered) {
-    let bundle = PLATFORM.bundle().unwrap();
+    let bundle = crate::rendering::lean_bundle();
     let (profile, values) = profile::resolve(bundle, request).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();
     (values, rendered)

@@ -15,7 +15,7 @@ const FORMATS: [&str; 4] = [
 
 /// All formats in the part `variants`, and otherwise the one with the most options.
 fn formats() -> impl Iterator<Item = &'static str> {
-    FORMATS.into_iter().rev().take(bko_testkit::repetitions(FORMATS.len()))
+    crate::sample(FORMATS.into_iter().rev())
 }
 
 fn words(line: &str) -> Vec<&str> {

@@ -152,7 +152,7 @@ fn an_own_component_is_exported_intact_and_without_its_secrets() {
     let component = "{name: kustomization, path: ./objects, runlevel: rc2}";
     write(folder.path(), "mine.yaml", &format!("description: Mine\nextends: default\ncomponents: [{component}]\n"));
     let profile = format!("--profile={}", folder.path().join("mine.yaml").display());
-    for form in [FORMS[2], FORMS[3]] {
+    for form in crate::sample([FORMS[2], FORMS[3]]) {
         let files = exported(&[form, &[profile.as_str()]].concat());
         let own = objects(&files, |name| name == "rc2/kustomization.component.yaml");
         assert_eq!((own.len(), &own[0]["data"]["run"]), (1, &Value::from("echo ${HOME}")));

@@ -78,13 +78,13 @@ fn a_patch_that_does_not_fit_its_kind_stops_the_export() {
         format!("patches: [{{target: {{kind: Deployment, name: {SERVER}}}, patch: '{patch}'}}]")
     };
     let misspelt = with_pod("toleration: [{operator: Exists}]");
-    for (patches, fault) in [
+    for (patches, fault) in crate::sample([
         (&misspelt, "toleration: field not declared in schema; did you mean \"tolerations\"?"),
         (
             &with_pod("containers: [{name: buildd, env: [{name: JOBS, value: 4}]}]"),
             "containers[0].env[0].value: expected string, found a number",
         ),
-    ] {
+    ]) {
         let output = export_with(dir.path(), patches, &[]);
         let said = text(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{said}");

@@ -31,8 +31,8 @@ fn again_with(call: &str, error: &str) {
 }
 
 #[test]
-#[ignore = "needs strace; run make test"]
-fn every_case_holds_where_no_pipe_can_be_made() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_every_case_holds_where_no_pipe_can_be_made() {
     again_with("pipe2", "EMFILE");
 }
 

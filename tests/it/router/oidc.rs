@@ -96,8 +96,7 @@ fn why(answer: &Answered) -> &str {
 #[tokio::test]
 #[ignore = "needs openssl; run make test"]
 async fn a_token_of_every_algorithm_is_accepted() {
-    let mut keys: Vec<Key> = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]
-        .iter()
+    let mut keys: Vec<Key> = crate::sample(["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"])
         .map(|algorithm| Key::rsa(algorithm, algorithm))
         .collect();
     keys.extend(["ES256", "ES384"].map(|algorithm| Key::curve(algorithm, algorithm)));

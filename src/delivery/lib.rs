@@ -6,6 +6,8 @@
 pub use api::API;
 pub use backup::BACKUP;
 pub use cli::DELIVERY;
+pub use context::{Context, Process};
+pub use packages::run as run_packages;
 
 pub mod access;
 mod api;

@@ -52,3 +52,13 @@ pub use bko_farm_route as route;
 #[cfg(target_os = "linux")]
 pub use bko_gateway as gateway;
 pub use cli::FARM;
+#[cfg(target_os = "linux")]
+pub use controller::{
+    Controller, Pollers,
+    caches::Caches,
+    companion_poller::CompanionPoller,
+    metrics::{DaemonMetrics, Metrics as ControllerMetrics},
+    provisioner::Farm,
+    sources::{ActivityPoller, ActivitySources},
+    writer::Writer,
+};

@@ -15,7 +15,7 @@
 //! | [`log`] | the steps that store the write-ahead log and its bases, and replay them |
 //! | `job`, [`location`], `scratch` | what steps share, and hand to the next; the place for backups; a scratch server |
 //! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
-//! | `retention`, `promise` | which backups have expired; how long a shorter retention waits |
+//! | [`retention`], `promise` | which backups have expired; how long a shorter retention waits |
 //! | `space` | how much of the node's disk a Job may fill |
 //! | `pooler` | the check that a dump cannot harm the application |
 //! | `collations` | the check for sort orders that a new image has changed |
@@ -39,7 +39,7 @@ mod prove;
 mod rehearse;
 mod restic;
 mod restore;
-mod retention;
+pub mod retention;
 mod scratch;
 mod scrub;
 mod settings;

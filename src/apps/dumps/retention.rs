@@ -14,18 +14,18 @@ const MIN_UNVERIFIED_HOURS: u32 = 14 * 24;
 const EXPIRES: &str = "expiresUnverified";
 
 /// The retention that applies after a new backup was stored.
-pub(crate) struct Retention {
+pub struct Retention {
     /// The retention of the data.
-    pub(crate) hours: u32,
+    pub hours: u32,
     /// How much older than the new backup the others may be. `None` if the new one is not verified.
-    pub(crate) window: Option<SignedDuration>,
+    pub window: Option<SignedDuration>,
     /// Reads from a record's `about` whether its backup is verified.
-    pub(crate) is_verified: fn(&Value) -> Result<bool, String>,
+    pub is_verified: fn(&Value) -> Result<bool, String>,
 }
 
 impl Retention {
     /// The backups to delete, given all with the newest first. It fails on a record that it does not understand.
-    pub(crate) fn expired<'a>(&self, backups: &'a [Backup], now: Timestamp) -> anyhow::Result<Vec<&'a Backup>> {
+    pub fn expired<'a>(&self, backups: &'a [Backup], now: Timestamp) -> anyhow::Result<Vec<&'a Backup>> {
         let (mut verified_ranks, mut unverified, mut rank) = (Vec::new(), Vec::new(), 0);
         for backup in backups {
             let Some(record) = backup.record() else { continue };
@@ -64,7 +64,7 @@ impl Retention {
 }
 
 /// Completes the `about` of a new backup's record.
-pub(crate) fn mark(mut about: Value, is_verified: bool) -> Value {
+pub fn mark(mut about: Value, is_verified: bool) -> Value {
     if !is_verified {
         about[EXPIRES] = true.into();
     }
@@ -73,7 +73,7 @@ pub(crate) fn mark(mut about: Value, is_verified: bool) -> Value {
 
 /// How much older than the newest a base backup may be, given the times of the verified ones. The first second of the
 /// retention needs the verified base before it.
-pub(crate) fn base_window(verified: &[Timestamp], hours: u32) -> SignedDuration {
+pub fn base_window(verified: &[Timestamp], hours: u32) -> SignedDuration {
     let (retention, newest) = (SignedDuration::from_hours(hours.into()), verified.iter().max());
     let ages = verified.iter().filter_map(|at| Some(newest?.duration_since(*at)));
     ages.filter(|age| *age >= retention).min().unwrap_or(retention)

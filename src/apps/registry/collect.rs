@@ -4,7 +4,7 @@
 //! One task collects, so there is one collection at a time, and a caller who leaves does not cut it short.
 #![expect(clippy::disallowed_methods, reason = "shell: ages are measured by the clock")]
 
-mod keep;
+pub mod keep;
 mod named;
 mod removal;
 mod trim;
@@ -30,7 +30,7 @@ use tokio::time::sleep;
 use crate::distribution::{Distribution, Mode};
 use crate::error::{Error, RemovalError};
 use crate::token::caller;
-use named::Named;
+pub use named::Named;
 pub use volume::ImagePart;
 pub(crate) use volume::{blob, enter, link, parts, set_tag};
 

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, copies images, relays the platform's private ones, passes them to and from backups, collects |
 //! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is, measures volumes, and removes unused images |
+//! | [`keep`], [`Named`] | what a collection may remove, given what the cluster names |
 //! | [`streamed`] | an archive as the body of an upload |
 
 mod collect;
@@ -23,7 +24,7 @@ mod token;
 mod transfer;
 mod upload;
 
-pub use collect::ImagePart;
+pub use collect::{ImagePart, Named, keep};
 pub use node::NodeArgs;
 pub use server::RegistryArgs;
 pub use upload::streamed;

@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "a backup is named after its time")]
 
 mod changes;
-mod expiry;
+pub mod expiry;
 mod fingerprint;
 mod watch;
 mod write;

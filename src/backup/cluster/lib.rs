@@ -27,7 +27,7 @@ mod restore;
 mod shelf;
 mod summary;
 
-pub use backup::BackupArgs;
+pub use backup::{BackupArgs, expiry};
 pub use backups::BackupsArgs;
 pub use cli::Verb;
 pub use contract::{

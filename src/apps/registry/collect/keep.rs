@@ -17,47 +17,59 @@ pub(super) const GRACE: Duration = HOUR.saturating_mul(7 * 24);
 
 /// Distribution's storage. Digests are in hex.
 #[derive(Debug, Default)]
-pub(super) struct Images {
-    pub(super) repositories: Vec<Repository>,
+pub struct Images {
+    /// Those of projects, and all others.
+    pub repositories: Vec<Repository>,
     /// What each manifest names: an index its children, an image its configuration and layers.
-    pub(super) references: BTreeMap<String, Vec<String>>,
-    pub(super) blobs: BTreeMap<String, Stored>,
+    pub references: BTreeMap<String, Vec<String>>,
+    /// Manifests, configurations and layers, by digest.
+    pub blobs: BTreeMap<String, Stored>,
 }
 
+/// One repository of images.
 #[derive(Debug)]
-pub(super) struct Repository {
-    pub(super) path: String,
-    pub(super) revisions: BTreeSet<String>,
+pub struct Repository {
+    /// Its name in a reference, without the host.
+    pub path: String,
+    /// The digests of its manifests.
+    pub revisions: BTreeSet<String>,
     /// Tags, and their revisions.
-    pub(super) tags: BTreeMap<String, String>,
+    pub tags: BTreeMap<String, String>,
     /// Its last push, or when a collection last found its App.
-    pub(super) changed: SystemTime,
+    pub changed: SystemTime,
 }
 
 /// A blob or an archive.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stored {
-    pub(super) size: u64,
-    pub(super) changed: SystemTime,
+pub struct Stored {
+    /// In bytes.
+    pub size: u64,
+    /// When it was last written.
+    pub changed: SystemTime,
 }
 
 /// The archives of a project.
 #[derive(Debug)]
-pub(super) struct Sources {
-    pub(super) id: String,
-    pub(super) archives: BTreeMap<String, Stored>,
+pub struct Sources {
+    /// The project's id.
+    pub id: String,
+    /// By SHA-256.
+    pub archives: BTreeMap<String, Stored>,
     /// Its last upload, or when a collection last found its App.
-    pub(super) changed: SystemTime,
+    pub changed: SystemTime,
 }
 
 /// What goes from one repository.
 #[derive(Debug, PartialEq)]
-pub(super) struct Unkept<'a> {
-    pub(super) path: &'a str,
-    pub(super) revisions: Vec<&'a str>,
-    pub(super) tags: Vec<&'a str>,
+pub struct Unkept<'a> {
+    /// The repository.
+    pub path: &'a str,
+    /// The digests of the manifests that nothing names.
+    pub revisions: Vec<&'a str>,
+    /// The tags of those manifests.
+    pub tags: Vec<&'a str>,
     /// Nothing stays, and the project is gone.
-    pub(super) whole: bool,
+    pub whole: bool,
 }
 
 /// A time in the future is young.
@@ -87,7 +99,7 @@ pub(super) fn in_use<'a>(named: &'a Named, images: &'a Images) -> BTreeSet<&'a S
 }
 
 /// The manifests and tags that may go. Only repositories of projects lose any.
-pub(super) fn unkept_images<'a>(named: &Named, images: &'a Images, now: SystemTime) -> Vec<Unkept<'a>> {
+pub fn unkept_images<'a>(named: &Named, images: &'a Images, now: SystemTime) -> Vec<Unkept<'a>> {
     let kept = in_use(named, images);
     let prefix = repository_path("");
     let unkept = |repository: &'a Repository| {
@@ -121,7 +133,7 @@ pub(super) fn farm_bytes(images: &Images) -> u64 {
 }
 
 /// The archives of a project that may go.
-pub(super) fn unkept_sources<'a>(named: &Named, sources: &'a Sources, now: SystemTime) -> Vec<&'a str> {
+pub fn unkept_sources<'a>(named: &Named, sources: &'a Sources, now: SystemTime) -> Vec<&'a str> {
     if !named.projects.contains(&sources.id) && !is_older(sources.changed, GRACE, now) {
         return Vec::new();
     }

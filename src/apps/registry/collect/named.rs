@@ -19,7 +19,7 @@ const PAGE: (u32, Duration) = (250, Duration::from_secs(60));
 
 /// All that is in use. Digests are in hex, without `sha256:`.
 #[derive(Debug, Default)]
-pub(super) struct Named {
+pub struct Named {
     pub(super) digests: BTreeSet<String>,
     /// `PATH:TAG` of images that may not be pinned yet.
     pub(super) tags: BTreeSet<String>,
@@ -43,7 +43,8 @@ impl Named {
         Ok(named)
     }
 
-    pub(super) fn app(&mut self, app: &App) {
+    /// Adds an App's project, image and source.
+    pub fn app(&mut self, app: &App) {
         let status = app.status.as_ref();
         let ids = [Some(project::id(app)), status.and_then(|status| status.project_id.clone())];
         self.previews.extend(preview::parent(&app.metadata).map(|_| project::id(app)));
@@ -54,7 +55,8 @@ impl Named {
         app.spec.source.iter().for_each(|source| self.source(source));
     }
 
-    pub(super) fn build(&mut self, build: &Build) {
+    /// Adds a Build's source and image. Its App must be added first.
+    pub fn build(&mut self, build: &Build) {
         self.source(&build.spec.source);
         if let Some(status) = &build.status {
             let image = status.image.as_ref().map(|image| &image.reference);
@@ -65,7 +67,8 @@ impl Named {
         }
     }
 
-    pub(super) fn release(&mut self, release: &Release) {
+    /// Adds a Release's images.
+    pub fn release(&mut self, release: &Release) {
         release.spec.images().iter().for_each(|image| self.image(&image.reference));
     }
 

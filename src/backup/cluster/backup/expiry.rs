@@ -10,7 +10,7 @@ use crate::summary::Summary;
 const SAVES_KEPT: usize = 20;
 
 /// The archives to delete, given all of them with the newest first. Incomplete ones do not count against `keep`.
-pub(super) fn archives(all: Vec<Backup>, keep: &Keep, now: Timestamp) -> Vec<Backup> {
+pub fn archives(all: Vec<Backup>, keep: &Keep, now: Timestamp) -> Vec<Backup> {
     let is_incomplete = |backup: &Backup| Summary::of_backup(backup).is_some_and(|it| it.incomplete);
     let (incomplete, counted): (Vec<_>, Vec<_>) = all.into_iter().partition(is_incomplete);
     let mut doomed = expired(&counted, keep, now);
@@ -22,7 +22,7 @@ pub(super) fn archives(all: Vec<Backup>, keep: &Keep, now: Timestamp) -> Vec<Bac
 }
 
 /// The saves to delete, given all of them with the newest first. Saves have one writer, so an unfinished one is dead.
-pub(super) fn saves(all: &[Backup]) -> Vec<&Backup> {
+pub fn saves(all: &[Backup]) -> Vec<&Backup> {
     let good: Vec<_> = all.iter().filter_map(|save| Some((&save.name, Summary::of_backup(save)?))).collect();
     let newest = good.iter().take(SAVES_KEPT);
     let complete = good.iter().filter(|(_, summary)| !summary.incomplete).take(SAVES_KEPT);

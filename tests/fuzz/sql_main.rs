@@ -2,8 +2,6 @@
 
 #![no_main]
 
-mod sql;
-
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
-    sql::check(data);
+    bko_simulation::sql::fuzz::check(data);
 });

@@ -1,6 +1,6 @@
 //! Makes random numbers and the order of hash maps follow from the seed.
 //!
-//! The standard library draws the keys of its maps once a thread, through a weak symbol that a program may replace.
+//! The standard library draws the keys of its maps once a thread, through a weak symbol that `main.rs` replaces.
 
 use std::cell::RefCell;
 use std::thread;
@@ -22,20 +22,4 @@ pub(crate) fn seeded<T: Send>(seed: u64, work: impl FnOnce() -> T + Send) -> thr
 /// The next byte of this thread's entropy.
 pub fn byte() -> u8 {
     SOURCE.with_borrow_mut(|source| source.u8(..))
-}
-
-/// Replaces the C library's `getrandom` in a test program. It is a macro so that other users of this crate keep theirs.
-#[macro_export]
-macro_rules! replace_getrandom {
-    () => {
-        #[allow(unsafe_code, reason = "the standard library has no other way to seed its hash maps")]
-        #[unsafe(no_mangle)]
-        unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
-            for index in 0..length {
-                // SAFETY: by getrandom(2), the caller passes `length` writable bytes.
-                unsafe { buffer.add(index).write($crate::entropy::byte()) };
-            }
-            length.cast_signed()
-        }
-    };
 }

@@ -21,15 +21,6 @@ use crate::{entropy, seeds};
 /// The true time at which every history begins, in milliseconds.
 const EPOCH: i64 = 1_800_000_000_000;
 
-/// Which code runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Code {
-    /// The library that ships.
-    Product,
-    /// The copy of its sources, with this variant in force.
-    Copy(Option<usize>),
-}
-
 /// How often each state was reached.
 pub type Counts = BTreeMap<String, u64>;
 
@@ -53,17 +44,15 @@ struct Record {
 thread_local! {
     static BEGIN: Cell<Option<Instant>> = const { Cell::new(None) };
     static LEAP_MS: Cell<i64> = const { Cell::new(0) };
-    static CODE: Cell<Code> = const { Cell::new(Code::Product) };
     static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
     static RECORD: RefCell<Record> = RefCell::default();
 }
 
 /// Runs a story until its end or its first violation. The history of `BKO_SEED` is printed.
-pub fn play<F: Future<Output = ()>>(seed: u64, code: Code, story: impl FnOnce() -> F + Send) -> Outcome {
+pub fn play<F: Future<Output = ()>>(seed: u64, story: impl FnOnce() -> F + Send) -> Outcome {
     notice_panics();
     let history = async || {
         BEGIN.set(Some(Instant::now()));
-        CODE.set(code);
         let violated = Rc::new(Notify::new());
         let is_printed = seeds::chosen() == Some(seed);
         RECORD.set(Record { is_printed, violated: Rc::clone(&violated), ..Record::default() });
@@ -80,11 +69,6 @@ pub fn play<F: Future<Output = ()>>(seed: u64, code: Code, story: impl FnOnce() 
     entropy::seeded(seed, || runtime().block_on(history())).unwrap_or_else(|_| panic!("seed {seed} panicked"))
 }
 
-/// Plays a history that does not count. What a process sets up once would shift the random numbers of its first.
-pub fn warm_up<F: Future<Output = ()>>(story: impl FnOnce() -> F + Send) {
-    play(u64::MAX, Code::Product, story);
-}
-
 /// Queues and tokio catch panics, which would hide them.
 fn notice_panics() {
     static ONCE: Once = Once::new();
@@ -95,15 +79,6 @@ fn notice_panics() {
             print(panic);
         }));
     });
-}
-
-pub fn code() -> Code {
-    CODE.get()
-}
-
-/// The switch of a woven variant.
-pub fn is_in_force(variant: usize) -> bool {
-    code() == Code::Copy(Some(variant))
 }
 
 /// Milliseconds since the history began. Outside of one, time stands still.

@@ -6,9 +6,8 @@
 //! | `history`, `entropy` | one seed: its time, its chance and its record |
 //! | `cluster` | what a family's world tells the network, and how it reaches the model |
 //! | `network`, `call`, `watch`, `node`, `trap` | a `kube::Client` with faults: drawn ones, and aimed ones |
-//! | `seeds`, `variant`, `suite` | many seeds; broken variants; the tests of storms and plots |
-//!
-//! Build scripts put the variants into a copy of the sources with `bko-weave`.
+//! | `seeds`, `suite` | many seeds; the tests that play them |
+//! | `sql` | a model of the databases that migrations run on, and texts for them |
 #![expect(clippy::disallowed_methods, reason = "tests read clocks and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, missing_docs, reason = "tests")]
 
@@ -21,10 +20,10 @@ mod model;
 mod network;
 mod node;
 pub mod seeds;
+pub mod sql;
 mod suite;
 pub mod traces;
 mod trap;
-mod variant;
 mod watch;
 
 pub use call::Call;
@@ -34,6 +33,5 @@ pub use kind::Kind;
 pub use model::*;
 pub use network::{LONGEST_DELAY_MS, connect, travel};
 pub use node::{Condition, Node};
-pub use suite::{Story, Suite};
+pub use suite::{Regression, Series, Story, Suite};
 pub use trap::{Held, Hold, trap};
-pub use variant::Variant;

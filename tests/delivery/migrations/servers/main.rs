@@ -7,21 +7,17 @@ mod common;
 mod faults;
 mod histories;
 mod hosted;
-#[expect(dead_code, reason = "the simulation uses the rest")]
-#[path = "../model.rs"]
-mod model;
 mod outcomes;
 mod postgres;
 #[path = "../runner.rs"]
 mod runner;
 mod sessions;
 mod support;
-#[path = "../texts.rs"]
-mod texts;
 mod traces;
 
 use std::process::ExitCode;
 
+use bko_simulation::sql::{model, texts};
 use bko_testkit::{Part, Test, test};
 use support::Kind::{Current, Old, Pooled, Postgres};
 

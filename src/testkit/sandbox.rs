@@ -15,30 +15,59 @@
 //! one go its mounts and its network.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::Read;
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{ROOT, cluster};
 
 const ROLE: &str = "BKO_SANDBOX_ROLE";
 const CGROUP: &str = "BKO_SANDBOX_CGROUP";
+/// A path to the host's network namespace, which the keeper passes to init, and init to the runner.
+const HOST_NETWORK: &str = "BKO_SANDBOX_HOST_NETWORK";
 /// The size in GiB of the disk that `sandbox.sh` makes for the volumes of pods.
 pub(crate) const DISK: &str = "BKO_SANDBOX_DISK";
 const CGROUP_PREFIX: &str = "bko-test-";
 const CGROUPS: &str = "/sys/fs/cgroup";
 const SCRIPT: &str = include_str!("sandbox.sh");
 
+static MAY_LISTEN_ON_HOST: AtomicBool = AtomicBool::new(false);
+
 /// The cgroup below which the kubelet keeps its pods, so that two clusters on
 /// one machine do not end each other's.
 pub fn cgroup() -> String {
     std::env::var(CGROUP).unwrap_or_default()
+}
+
+/// Allows [`listen_on_host`]. Call it before entering the sandbox.
+pub fn allow_listening_on_host() {
+    MAY_LISTEN_ON_HOST.store(true, Ordering::Relaxed);
+}
+
+/// Listens on a port of the host's 127.0.0.1, from inside the sandbox. The sandbox gets no route to the host by this.
+///
+/// # Errors
+/// The port is taken, or [`allow_listening_on_host`] was not called.
+pub fn listen_on_host(port: u16) -> std::io::Result<TcpListener> {
+    let path = std::env::var_os(HOST_NETWORK).ok_or_else(|| std::io::Error::other("listening is not allowed"))?;
+    let network = File::open(path)?;
+    // Only this thread changes its namespace, and a socket stays in the namespace where it was made.
+    let listen = move || {
+        move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+    };
+    std::thread::spawn(listen).join().expect("listening does not panic")
 }
 
 /// Runs `body` in a sandbox and returns its exit code when nothing is left.
@@ -106,6 +135,9 @@ fn keeper() -> anyhow::Result<ExitCode> {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--net", "--pid", "--uts", "--ipc", "--fork", "--kill-child", "--"]);
     command.arg(inner.get_program()).args(inner.get_args()).env(ROLE, "init").env(CGROUP, &cgroup);
+    if MAY_LISTEN_ON_HOST.load(Ordering::Relaxed) {
+        command.env(HOST_NETWORK, format!("/proc/{}/ns/net", std::process::id()));
+    }
     let mut sandbox = command.spawn().context("starting \"unshare\"")?;
     end_when_orphaned(&sandbox)?;
     let status = sandbox.wait()?;
@@ -134,6 +166,9 @@ fn init(tier: &str) -> anyhow::Result<ExitCode> {
         wait_for_end_of_pipe();
         std::process::exit(130);
     });
+    // The path leads nowhere once the sandbox has its own /proc.
+    let host_network =
+        std::env::var_os(HOST_NETWORK).map(File::open).transpose().context("opening the host's network")?;
     let keep = logs_folder();
     std::fs::create_dir_all(&keep).with_context(|| format!("creating \"{}\"", keep.display()))?;
     let mut furnish = Command::new("sh");
@@ -142,6 +177,9 @@ fn init(tier: &str) -> anyhow::Result<ExitCode> {
     ensure!(furnished.is_ok_and(|status| status.success()), "furnishing the sandbox failed, see above");
     let mut runner = again("runner")?;
     runner.env("HOME", format!("{ROOT}/home")).env("KUBECONFIG", cluster::KUBECONFIG).stdin(Stdio::null());
+    if let Some(network) = &host_network {
+        runner.env(HOST_NETWORK, format!("/proc/1/fd/{}", network.as_raw_fd()));
+    }
     let runner = runner.spawn().context("starting the runner")?;
     let status = reap_until(i32::try_from(runner.id())?)?;
     if !status.success() {

@@ -219,41 +219,7 @@ simulation: export BKO_MUTANT = $(MUTANT)
 simulation:
 	@$(if $(SEED),cargo test --locked,$(SIMULATE)) --quiet --test $(if $(MUTANT),mutants,simulation)
 
-# `make test` uses all that the demos compile.
-PROGRESS := tests/farm/demo/progress.sh
-.PHONY: demo-farm demo-executable demo-program demo-program-apps demo-tools-host demo-tools-node demo-tools-apps
-demo-farm:
-	@$(PROGRESS) 'compiling the farm' cargo build --locked --example bko-farm-only
-demo-executable:
-	@$(PROGRESS) 'compiling bko-install' cargo build --locked --bin bko-install
-demo-program: demo-executable
-	@$(PROGRESS) 'compiling the demo' cargo test --locked --no-run --test demo
-demo-program-apps: demo-executable
-	@$(PROGRESS) 'compiling the demo' cargo test --locked --no-run --test demo_apps
-demo-tools-host demo-tools-node demo-tools-apps:
-	@$(PROGRESS) 'installing BuildKit and other tools' tests/tools/install.sh $(@:demo-tools-%=%)
-
-demo:
-	@echo 'demo: compiling the farm of bko-install, and BuildKit beside it (minutes, once) …'
-	@$(MAKE) --jobs=2 demo-farm demo-tools-host
-	@echo 'demo: running a farm, building three times …'
-	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/farm/demo/host.sh $(TARGET_DIR)/debug/examples/bko-farm-only
-
-demo-cluster:
-	@echo 'demo: compiling bko-install, and BuildKit beside it (minutes, once) …'
-	@$(MAKE) --jobs=2 demo-program demo-tools-node
-	@echo 'demo: starting a node, installing the farm, building three times …'
-	@cargo test --locked --quiet --test demo
-
-demo-apps:
-	@echo 'demo: compiling bko-install, and BuildKit beside it (minutes, once) …'
-	@$(MAKE) --jobs=2 demo-program-apps demo-tools-apps
-	@echo 'demo: starting a node, installing the platform, deploying three times …'
-	@cargo test --locked --quiet --test demo_apps
-
-screenshot: demo-executable tools
-	@PATH="$(BKO_CACHE)/bin:$$PATH" $(NODE) tests/dashboard/browser/screenshot.js $(TARGET_DIR)/debug/bko-install docs/dashboard.png
-	@BKO_APP_SCREENSHOT=$(CURDIR)/docs/app.png $(MAKE) demo-apps
+include tests/demo/demo.mk
 
 bench: tools build
 	@benches/run.sh $(abspath $(EXECUTABLE) $(TARGET_DIR)/bench) $(BENCH) -- $(BENCH_ARGS)

@@ -16,9 +16,9 @@
 # An argument names something else to install:
 #
 #   host        what a farm on one host needs: BuildKit, buildx, rootlesskit, and a few packages
-#   node        what a farm on a node needs
-#   apps        the same, and what apps need: Traefik, Pebble, PostgreSQL, Valkey, Garage and Prometheus
-#   test        what `make test` needs: the same, an S3 server, and a few programs that judge our output
+#   demo        what `make demo` needs: the same, a Kubernetes node, Traefik and PostgreSQL
+#   test        what `make test` needs: the same, Pebble, Valkey, Garage, Prometheus, an S3 server, and a few programs
+#               that judge our output
 #   bases       stand-ins for the base images of Node, Python and nginx, and images with Django and socket.io
 #   csi         the snapshot controller, the CSI sidecars and the tests' own driver
 #   flux        two controllers of Flux
@@ -99,14 +99,14 @@ musl-tools musl-gcc
 make make
 bzip2 bzip2
 LIST
-    [[ $mode != all && $mode != apps && $mode != test ]] || cat <<'LIST'
-pebble pebble-challtestsrv
+    [[ $mode != all && $mode != demo && $mode != test ]] || cat <<'LIST'
 postgresql pg_ctlcluster
-prometheus promtool
 openssl openssl
-python3-aiosmtpd /usr/lib/python3/dist-packages/aiosmtpd
 LIST
     [[ $mode != all && $mode != test ]] || cat <<'LIST'
+pebble pebble-challtestsrv
+prometheus promtool
+python3-aiosmtpd /usr/lib/python3/dist-packages/aiosmtpd
 procps /bin/kill
 zsh zsh
 fish fish
@@ -276,6 +276,16 @@ apps_programs() {
     musl_busybox
     made_as_root edge-images "$here/echo"/* "$here/prebuilt.txt" "${image_lists[@]}"
     made_as_root server-images "$here"/{servers.sh,prebuilt.txt} "${image_lists[@]}"
+}
+
+demo_programs() {
+    if [ "${BKO_PREBUILT:-}" != no ] && [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
+        programs traefik
+    fi
+    [ -x "$bin/traefik" ] || fail "traefik is missing, and is not built from source" \
+        "install micromamba on x86_64, or put that program at $bin/traefik; tests/tools/prebuilt.txt has its version"
+    musl_busybox
+    made_as_root demo-images "$here"/{servers.sh,prebuilt.txt} "${image_lists[@]}"
 }
 
 # Gitea reads its templates and texts from files. Its front end is not built.
@@ -583,6 +593,12 @@ if [ "${1:-}" = server-images ]; then # the same
     images postgres valkey garage prometheus clients restic rclone
     exit
 fi
+if [ "${1:-}" = demo-images ]; then # the same
+    # shellcheck source=tests/tools/servers.sh
+    . "$here/servers.sh"
+    images traefik postgres
+    exit
+fi
 if [ "${1:-}" = postgres18-image ]; then # the same
     # shellcheck source=tests/tools/servers.sh
     . "$here/servers.sh"
@@ -631,8 +647,7 @@ kubernetes)
     for module in kubernetes etcd; do KUBEBUILDER_ASSETS='' go_tools $module "${bin%/bin}/kubernetes"; done
     exit
     ;;
-node) debian_packages; programs "${node[@]}" ;;
-apps) debian_packages; apps_programs; programs "${node[@]}" ;;
+demo) debian_packages; demo_programs; programs "${node[@]}" ;;
 test) debian_packages; apps_programs; programs "${node[@]}" oras versitygw; cargo_deny; nodejs ;;
 all)
     debian_packages

@@ -1,12 +1,11 @@
-// `make screenshot`: saves the page of the app that `tests/apps/demo` has deployed.
+// `make screenshot`: saves the page of the app that `tests/demo` has deployed.
 
 import { eventually, given, tell } from "./kit/story.js";
 import { Visitor } from "./kit/visitor.js";
 
 await tell({
   async "the app's page"() {
-    // The certificate is of the demo's own authority.
-    const options = { ignoreHTTPSErrors: true, viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.25 };
+    const options = { viewport: { width: 1280, height: 800 }, deviceScaleFactor: 1.25 };
     const owner = await Visitor.of(given.url, options);
     await owner.open(`/apps/${given.app}`);
     await owner.submit("Sign in", { email: given.email, password: given.password });

@@ -1,10 +1,10 @@
 #!/bin/bash
-# The main job on this host, told to a person: `make demo`.
+# Shows the build farm on this host, without Kubernetes: `make demo-host`.
 #   host.sh EXECUTABLE
 # Runs a farm in a folder of its own, on ports of its own, and leaves nothing behind.
 set -euo pipefail
 executable=$(realpath "$1")
-repository=$(cd "$(dirname "$0")/../../.." && pwd)
+repository=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)
 state=$work/state repo=github.com/acme/hello
 
@@ -38,7 +38,7 @@ blob() { # FILE: moves it among the blobs; prints digest and size
 tar --create --file "$work/layer" --directory "$work/root" --owner=0 --group=0 .
 layer=$(blob "$work/layer")
 printf '{"architecture":"%s","os":"linux","config":{"Env":["PATH=/bin"]},"rootfs":{"type":"layers","diff_ids":[%s]}}' \
-    "$arch" "$(sed 's/"digest":\("[^"]*"\).*/\1/' <<<"$layer")" >"$work/config"
+    "$arch" "$(grep -o '"sha256:[^"]*"' <<<"$layer")" >"$work/config"
 type=application/vnd.oci.image
 printf '{"schemaVersion":2,"mediaType":"%s.manifest.v1+json","config":{"mediaType":"%s.config.v1+json",%s},"layers":[{"mediaType":"%s.layer.v1.tar",%s}]}' \
     $type $type "$(blob "$work/config")" $type "$layer" >"$work/manifest"
@@ -94,4 +94,3 @@ printf '%-52s%8s\n' "up: from nothing to a farm that serves" "$up" \
 echo
 echo "Next: $1 up, and in another terminal, in a checkout of yours: $1 build ."
 echo "To watch your builds, open the link that up prints. This opens a new one: $1 dashboard"
-echo "This executable has only the farm. For apps and delivery too, run cargo build, or try make demo-apps."

@@ -32,28 +32,24 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps soak-backups ordinary-apps stacks integrations nodes fuzz flux helm3 kubernetes upgrade k3s unattended kernel
+PARTS := variants simulation soak backups apps integrations machines release
 
-.PHONY: help tools build release macos check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench fuzz lint audit sbom format clean
+.PHONY: help tools build release macos test test-full simulation bench fuzz lint lint-full audit sbom format clean
 
 help:
-	@echo 'make demo       show the main job on this host'
-	@echo 'make demo-cluster  the same on a real Kubernetes node'
-	@echo 'make demo-apps  deploy an app on such a node: an answer over HTTPS, a changed line, a rollback'
+	@echo 'make demo       show the main job: install on a node, build twice, deploy an app and roll it back'
+	@echo 'make demo-host  show the build farm on this host, without Kubernetes'
+	@echo 'make test       unit tests, loopback, and the main job on a real node; FILTER=word chooses by name'
+	@echo 'make test PART=ci  the same with one case of each feature, as CI runs it'
+	@echo 'make test-full  that, and the long parts; PART= chooses from: $(PARTS)'
 	@echo 'make screenshot  save the pages of a build and of an app as docs/dashboard.png and docs/app.png'
-	@echo 'make check      format, lints and unit tests: the quick verdict after an edit'
-	@echo 'make test       unit tests, loopback, and one story on a real node; TIER="node it" and FILTER=name choose'
-	@echo 'make test-changed  run the other tiers whose inputs have changed; ALL=1 runs all'
-	@echo 'make test-full  run all that is stale, the long parts too; PART= chooses from: $(PARTS)'
-	@echo 'make stale      list the long parts that have not passed with the present inputs'
-	@echo 'make simulation run 10,000 seeds of the farm; with SEED=n, print one history'
 	@echo 'make build      make the static executable $(BUILT)'
 	@echo 'make release    pack it with licences, man pages, completions and the SBOM into $(DIST); ARCH=arm64 cross-compiles'
 	@echo 'make macos      compile and link the executable for macOS, which nothing here can run'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name runs one'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
-	@echo 'make lint       check format, lints, licences and documentation'
+	@echo 'make lint       check format, lints and licences'
 	@echo 'make format     format the code'
 	@echo 'make audit      check dependencies against the advisories of RustSec (fetches them)'
 	@echo 'make sbom       write $(SBOM): what the executable is made of, as CycloneDX'
@@ -81,143 +77,99 @@ release: build sbom
 macos:
 	@tests/tools/macos.sh
 
-# These test programs have `test = false`, so that plain `cargo test` does not build them.
-OTHER_TIERS += story nodes sandbox api cluster node local apps apps_node apps_builder apps_registry
-OTHER_TIERS += packages delivery delivery_node migrations simulation mutants apps_simulation
-OTHER_TIERS += delivery_simulation migrations_simulation
-PROGRAMS = --lib --example runner --test it $(OTHER_TIERS:%=--test %)
+NEXTEST := $(BKO_CACHE)/bin/cargo-nextest nextest
+# The test programs but `it` have `test = false`, so that plain `cargo test` does not build them.
+PROGRAMS = --lib --test it --test node --test cluster --test host --test servers --test simulation
+RUN = tests/run.sh $(TARGET_DIR) $(1) $(FILTER)
+# Steps that are no tests of nextest's have no name that FILTER could choose.
+STEPS = $(if $(FILTER),true,$(MAKE) --keep-going $(1))
 
 # Tools and tests are built at once: each leaves a core idle for some of its time.
-.PHONY: compiled compiled-first tools-first test-programs
+.PHONY: compiled tools-quick programs
+TOOLS = tools
 compiled:
-	@$(MAKE) --jobs=2 tools test-programs
-compiled-first:
-	@$(MAKE) --jobs=2 tools-first test-programs PROGRAMS='--lib --example runner --test it --test story'
-tools-first:
+	@$(MAKE) --jobs=2 $(TOOLS) programs PROGRAMS='$(PROGRAMS)'
+	@$(NEXTEST) list --locked --cargo-quiet --list-type binaries-only --message-format json $(PROGRAMS) >$(TARGET_DIR)/tests.json
+	@cargo metadata --locked --no-deps --format-version 1 >$(TARGET_DIR)/workspace.json
+tools-quick:
 	@$(call TIMED,tools) tests/tools/install.sh test
 	@$(call TIMED,VictoriaLogs) tests/tools/victoria-logs.sh
-test-programs:
-	@mkdir -p $(TARGET_DIR)/logs $(BKO_CACHE)/{passed,flaky}
-	@$(call TIMED,compiling) { \
-	  cargo test --locked --no-run $(PROGRAMS) --message-format=json-render-diagnostics >$(TARGET_DIR)/tests.json && \
-	  cargo build --locked --example runner; }
+programs:
+	@$(call TIMED,compiling) cargo test --locked --no-run $(PROGRAMS) 2> >(grep --line-buffered -v '^  Executable ' >&2)
 
-# Cargo compiles only the members that changed, and those above them.
-check:
-	cargo fmt --all --check
-	cargo clippy --locked --lib -- -D warnings
-	cargo test --locked --lib --quiet
+CHECK_PART = $(if $(filter-out ci $(PARTS),$(PART)),$(error no part is called $(filter-out ci $(PARTS),$(PART)); there are ci $(PARTS)))
+test:
+	@$(CHECK_PART) $(MAKE) $(addprefix part-,$(or $(PART),quick))
 
-BEGUN := $(shell date +%s)
-# It only reads, so it needs no root.
-STALE = cargo build --locked --quiet --example runner && $(TARGET_DIR)/debug/examples/runner stale --cache $(BKO_CACHE) $(PART)
-# Processor time is scarcer than memory, and much of it goes to programs written in Go.
-RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) cargo run --locked --quiet --example runner -- run --begun $(BEGUN) \
-  --artifacts $(TARGET_DIR)/tests.json --cache $(BKO_CACHE) $(if $(FILTER),--filter '$(FILTER)') \
-  $(if $(DEADLINE),--deadline $(DEADLINE)) $(if $(filter-out 0,$(ALL)),--all) $(TIER)
-RUN_PART = $(RUN) --logs $(TARGET_DIR)/logs/$(@:part-%=%) --part $(@:part-%=%)
-
-test: $(if $(filter-out unit it story,$(TIER)),compiled,compiled-first)
-	$(if $(TIER)$(FILTER),,@$(NODE) --test --test-reporter=dot tests/dashboard/scripts/*.test.js)
-	@$(RUN) --logs $(TARGET_DIR)/logs/test
-
-test-changed: compiled
-	@$(RUN) --logs $(TARGET_DIR)/logs/test --changed
-
-stale:
-	@parts=$$($(STALE)) && echo "$${parts:-no part is stale}"
-
-# What fails hides nothing else. A part that has passed is not even prepared.
+# Each part has a make of its own, so that it compiles what it needs. What fails hides nothing else.
 test-full:
-	$(if $(filter-out $(PARTS),$(PART)),$(error no part is called $(filter-out $(PARTS),$(PART)); there are $(PARTS)))
-	$(if $(PART),,$(if $(TIER),$(error TIER names a tier of one part; add PART=NAME)))
-	@stale=$$($(STALE)) || exit; goals=($(if $(PART),,test test-changed)); \
-	for part in $(or $(PART),$(PARTS)); do \
-	  if [ -n '$(filter-out 0,$(ALL))$(TIER)$(FILTER)' ] || grep -q "^$$part " <<<"$$stale"; then goals+=("part-$$part"); \
-	  else echo "$$part: skipped, since it passed with the same inputs; ALL=1 runs it all the same"; fi; \
-	done; \
-	status=0; for goal in "$${goals[@]}"; do echo "== make $$goal"; $(MAKE) "$$goal" || status=1; done; exit $$status
+	@$(CHECK_PART) status=0; for part in $(or $(PART),ci $(PARTS)); do $(MAKE) part-$$part || status=1; done; exit $$status
 
-.PHONY: $(PARTS:%=part-%) fuzz-briefly
-part-variants part-simulation part-fuzz part-helm3 $(filter part-soak-%,$(PARTS:%=part-%)): compiled
-	@$(RUN_PART)
+.PHONY: part-quick part-ci $(PARTS:%=part-%) scripts mutants fuzz-briefly virtual-machine emulated sdk-example
+part-quick: TOOLS = tools-quick
+part-quick: PROGRAMS = --lib --test it --test node
+part-quick part-ci: compiled
+	@status=0; $(call STEPS,scripts) || status=1; $(call RUN,$(@:part-%=%)) && exit $$status
+scripts:
+	@$(NODE) --test --test-reporter=dot tests/dashboard/scripts/*.test.js
 
-OTHER_ARCH := $(if $(filter aarch64-%,$(HOST)),amd64,arm64)
-.PHONY: other-release emulated
-other-release:
-	@$(MAKE) release ARCH=$(OTHER_ARCH)
-# A step of the part `release`. Its archive is built before the part begins, since that fills the cores.
-emulated:
-	@tests/tools/emulated.sh $(DIST) $(EXECUTABLE)
+part-variants: PROGRAMS += --test sandbox
+part-variants: compiled
+	@$(call RUN,variants)
 
-part-release: compiled release $(if $(TIER),$(if $(filter emulated,$(TIER)),other-release),other-release)
-	@$(RUN_PART) --set BKO_EXECUTABLE=$(abspath $(EXECUTABLE))
-
-PART_FUZZ_SECONDS = 120
+part-simulation: compiled
+	@status=0; $(call STEPS,fuzz-briefly mutants) || status=1; $(MAKE) simulation && exit $$status
+# Optimised, since it plays 10,000 seeds of the farm.
+simulation:
+	@BKO_PART=simulation $(SIMULATE) --quiet --test simulation -- $(FILTER)
+mutants:
+	@tests/simulation/mutants.sh
 fuzz-briefly:
-	@$(MAKE) fuzz FUZZ_SECONDS=$(PART_FUZZ_SECONDS)
+	@$(MAKE) fuzz FUZZ_SECONDS=120
 
-part-ordinary-apps: compiled
-	@$(RUN_PART)
-
-.PHONY: base-images
-part-ordinary-apps part-soak-apps: base-images
-base-images:
+part-soak: compiled
 	@$(call TIMED,base images) tests/tools/install.sh bases
+	@$(call RUN,soak)
 
-part-stacks: compiled
+part-backups: compiled
+	@$(call TIMED,CSI) tests/tools/install.sh csi
+	@$(call RUN,backups)
+
+part-apps: compiled
+	@$(call TIMED,base images) tests/tools/install.sh bases
 	@$(call TIMED,images of stacks) tests/tools/stacks.sh
-	@$(RUN_PART)
+	@$(call RUN,apps)
 
 part-integrations: compiled
 	@$(call TIMED,integrations) tests/tools/install.sh integrations
-	@$(RUN_PART)
-
-part-nodes: compiled
-	@$(RUN_PART)
-
-.PHONY: csi
-part-nodes part-soak-backups: csi
-csi:
-	@$(call TIMED,CSI) tests/tools/install.sh csi
-
-part-flux: compiled
 	@$(call TIMED,Flux) tests/tools/install.sh flux
-	@$(call TIMED,metrics-server) tests/tools/install.sh integrations metrics-server
-	@$(RUN_PART)
-
-part-kubernetes: compiled
+	@status=0; $(call RUN,integrations) || status=1; $(call STEPS,newest-kubernetes) && exit $$status
+.PHONY: newest-kubernetes
+newest-kubernetes: compiled
 	@$(call TIMED,Kubernetes) tests/tools/install.sh kubernetes
-	@$(RUN_PART) --set KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes
+	@KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes $(call RUN,kubernetes)
 
-part-k3s part-unattended: compiled
+part-machines: compiled
 	@$(call TIMED,k3s) tests/tools/k3s.sh
-	@$(RUN_PART)
-
-part-kernel: compiled
-	@$(RUN_PART)
-.PHONY: virtual-machine
+	@$(call TIMED,CSI) tests/tools/install.sh csi
+	@status=0; $(call RUN,machines) || status=1; $(call STEPS,virtual-machine) && exit $$status
 virtual-machine:
 	@tests/kernel/run.sh $(or $(BKO_EXECUTABLE),$(TARGET_DIR)/debug/bko-install)
 
-# RELEASE names an earlier one.
-LAST_RELEASE = ad4338a
-RELEASE = $(LAST_RELEASE)
-part-upgrade: compiled
-	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && $(RUN_PART) --set BKO_PREVIOUS=$$previous
-
-.PHONY: sdk-example
+part-release: compiled release
+	@status=0; BKO_EXECUTABLE=$(abspath $(EXECUTABLE)) $(call RUN,release) || status=1; \
+	  $(call STEPS,lint-full demo-node demo-host sdk-example upgrade emulated macos) </dev/null && exit $$status
+emulated: release
+	@$(MAKE) release ARCH=$(if $(filter aarch64-%,$(HOST)),amd64,arm64)
+	@tests/tools/emulated.sh $(DIST) $(EXECUTABLE)
+# The last release; RELEASE=COMMIT names an earlier one.
+RELEASE = ad4338a
+.PHONY: upgrade
+upgrade: compiled
+	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && BKO_PREVIOUS=$$previous $(call RUN,upgrade)
 sdk-example:
 	@tests/tools/sdk-example.sh $(TARGET_DIR) $(or $(BKO_EXECUTABLE),$(TARGET_DIR)/debug/bko-install)
 
-# With SEED, one history is printed: of the product, or of a broken variant of it.
-simulation: export BKO_REPEAT = full
-simulation: export BKO_SEED = $(SEED)
-simulation: export BKO_SEEDS = $(SEEDS)
-simulation: export BKO_THEME = $(THEME)
-simulation: export BKO_MUTANT = $(MUTANT)
-simulation:
-	@$(if $(SEED),cargo test --locked,$(SIMULATE)) --quiet --test $(if $(MUTANT),mutants,simulation)
 
 include tests/demo/demo.mk
 
@@ -230,14 +182,13 @@ fuzz:
 
 # Ruff finds the Python files by itself. These older ones do not pass; add no new one.
 RUFF_EXEMPT = benches/burst.py src/testkit/lineage.py tests/tools/chdb_front.py \
-	tests/delivery/packages/forge/server.py tests/delivery/packages/promotion/server.py
+	tests/servers/packages/forge/server.py tests/servers/packages/promotion/server.py
 RUFF_ARGS = --no-cache --config tests/released/ruff.toml --config 'src = ["tests/released"]' --config 'include = ["*.py"]' \
 	$(addprefix --exclude=,$(TARGET_DIR) node_modules $(RUFF_EXEMPT)) .
 
 lint:
 	cargo fmt --all --check
-	cargo clippy --locked --all-targets -- -D warnings
-	cargo clippy --locked --test '*' --bench '*' -- -D warnings
+	$(call TIMED,Clippy) cargo clippy --locked --profile test --lib --bins --examples --test '*' -- -D warnings
 	@tests/tools/install.sh lint
 	.ci/lint-shell
 	$(BKO_CACHE)/bin/actionlint .github/workflows/*.yaml examples/ci/github.yaml
@@ -251,6 +202,9 @@ lint:
 	$(NODE) $(NODE_MODULES)/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2022 --module nodenext \
 		--types node --typeRoots $(NODE_MODULES)/@types .github/actions/*/*.mjs
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
+
+lint-full:
+	cargo clippy --locked --bench '*' -- -D warnings
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
 
 # ADVISORY_DB names a mirror of the database, a git repository, where RustSec's own is out of reach.

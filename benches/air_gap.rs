@@ -4,9 +4,6 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock and writes files")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
@@ -14,6 +11,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use bko_registry::{Blob, Descriptor, Digest, IMAGE_MANIFEST, Manifest, Repository};
+use bko_testkit::bench::report;
 use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::{finish, program};
@@ -21,7 +19,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::json;
 
-use report::{Table, each};
+use bko_testkit::bench::report::{Table, each};
 
 const LAYERS: u64 = 8;
 const LAYER_SIZE: u64 = 125_000_000;

@@ -3,18 +3,6 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/cluster/fixture.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod fixture;
-#[path = "support/process.rs"]
-#[allow(dead_code, reason = "other benches use the rest")]
-mod process;
-#[path = "../tests/apps/cluster/project.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod project;
-#[path = "support/report.rs"]
-mod report;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom};
@@ -25,6 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::{MANAGER, label};
+use bko_testkit::bench::report;
 use bko_testkit::{Cluster, audit, control_plane, eventually};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -39,10 +28,10 @@ use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use fixture::{Platform, path};
-use process::Process;
-use project::{Project, text, token};
-use report::{Table, each, median, percentile, rounds};
+use bko_testkit::apps::platform::{Platform, path};
+use bko_testkit::apps::project::{Project, text, token};
+use bko_testkit::bench::process::Process;
+use bko_testkit::bench::report::{Table, each, median, percentile, rounds};
 
 const APPS: u64 = 1000;
 const AT_ONCE: usize = 100;

@@ -4,11 +4,6 @@
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
-#[path = "support/jobs.rs"]
-mod jobs;
-#[path = "support/report.rs"]
-mod report;
-
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -16,14 +11,16 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use bko_farm_core::key::Project;
+use bko_testkit::bench::jobs;
+use bko_testkit::bench::report;
 use bko_testkit::host::{self, Farm, ROOM, Who};
 use bko_testkit::process::{Process, answers, output};
 use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
 use bko_testkit::tools::Tools;
 use bko_testkit::{DEADLINE, sandbox};
 
-use jobs::Job;
-use report::Table;
+use bko_testkit::bench::jobs::Job;
+use bko_testkit::bench::report::Table;
 
 const REGISTRY: &str = "127.0.0.1:5000";
 const REGISTRY_PORT: &str = "--host-port=5000";

@@ -4,16 +4,13 @@
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
-#[path = "support/jobs.rs"]
-mod jobs;
-#[path = "support/report.rs"]
-mod report;
-
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use bko_testkit::bench::jobs;
+use bko_testkit::bench::report;
 use bko_testkit::installation::{BUILDS, DOMAIN, Installation, OPERATOR, Route, bko};
 use bko_testkit::process::combined_output;
 use bko_testkit::{Node, await_condition, eventually, in_time};
@@ -23,8 +20,8 @@ use kube::api::{DeleteParams, PostParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use jobs::Job;
-use report::Table;
+use bko_testkit::bench::jobs::Job;
+use bko_testkit::bench::report::Table;
 
 /// The name of the bare pod, and of its claim.
 const BARE: &str = "bare";

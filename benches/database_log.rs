@@ -5,22 +5,17 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
-#[path = "../tests/apps/cluster/wal/job.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod job;
-#[path = "support/report.rs"]
-mod report;
-
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_addons_core::dump::job::LogOrder;
+use bko_testkit::apps::wal_job::{LOG, Server};
+use bko_testkit::bench::report;
+use bko_testkit::bench::report::Table;
 use bko_testkit::s3::S3;
 use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, Tier, eventually};
-use job::{LOG, Server};
-use report::Table;
 
 const SECONDS: u64 = 25;
 /// The slot stays at the start of the segment that was last stored, so this is one more being sent.

@@ -2,35 +2,19 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
-#[path = "../tests/apps/cluster/dumps/job.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod job;
-#[path = "support/report.rs"]
-mod report;
-
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Result;
-use bko_testkit::tools::Tools;
-use bko_testkit::{Tier, process};
-use job::{Job, Servers, sh};
-use report::{Table, each};
+use bko_testkit::apps::dump_job::{Job, Servers, sh};
+use bko_testkit::bench::report;
+use bko_testkit::bench::report::{Table, each};
+use bko_testkit::process;
 
 /// With its index, a row takes about 205 bytes.
 const ROWS_PER_MB: u64 = 4900;
 const MEGABYTES: u64 = 100;
 const DATABASE: &str = "measured";
-
-impl Tier for Servers {
-    const NAME: &str = "databases";
-    const PROGRAMS: &[&str] = &["age", "age-keygen"];
-
-    async fn start(tools: Arc<Tools>) -> Result<Self> {
-        Self::start(&tools).await
-    }
-}
 
 /// What one side takes.
 #[derive(Debug)]

@@ -4,21 +4,6 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "support/process.rs"]
-#[allow(dead_code, reason = "other benches use the rest")]
-mod process;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -26,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::App;
 use bko_apps_core::{edge, project};
+use bko_testkit::bench::report;
 use bko_testkit::browser::Browser;
 use bko_testkit::{Node, eventually, https, in_time, sign_in};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -34,9 +20,9 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use process::Process;
-use report::{Table, each, in_turn, rounds};
-use world::{ECHO, World, items, text, write};
+use bko_testkit::apps::world::{ECHO, World, items, text, write};
+use bko_testkit::bench::process::Process;
+use bko_testkit::bench::report::{Table, each, in_turn, rounds};
 
 const PUBLIC: &str = "echo";
 const CLOSED: &str = "closed";

@@ -2,24 +2,19 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
-#[path = "support/report.rs"]
-mod report;
-#[expect(dead_code, reason = "the tests use the rest")]
-#[path = "../tests/farm/exec/workstation.rs"]
-mod workstation;
-
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use bko_testkit::bench::report;
 use bko_testkit::host::{self, Farm, PROGRAMS, ROOM, Who, cached};
 use bko_testkit::process::combined_output;
 use bko_testkit::tools::Tools;
 
-use report::{Table, in_turn};
-use workstation::Workstation;
+use bko_testkit::bench::report::{Table, in_turn};
+use bko_testkit::workstation::Workstation;
 
 /// The verb of each side, and what follows its routing options.
 const SIDES: [(&str, &[&str]); 2] = [("exec", &["--", "docker", "build"]), ("build", &["--load"])];

@@ -2,17 +2,15 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock and writes files")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 use anyhow::Result;
+use bko_testkit::bench::report;
 use bko_testkit::executable::executable;
 use bko_testkit::service::finish;
 
-use report::Table;
+use bko_testkit::bench::report::Table;
 
 /// A profile that has so many of something, and the manifests of its own component.
 type Input = fn(u64) -> (String, String);

@@ -3,30 +3,16 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/idle.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod idle;
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use bko_testkit::Node;
+use bko_testkit::bench::report;
 
-use idle::{Memory, PLATFORM, Requests, mebibytes};
-use report::{Table, each};
-use world::World;
+use bko_testkit::apps::idle::{self, Memory, PLATFORM, Requests, mebibytes};
+use bko_testkit::apps::world::World;
+use bko_testkit::bench::report::{Table, each};
 
 /// How the names of Kubernetes' programs begin.
 const KUBERNETES: [&str; 4] = ["kine", "kube", "containerd", "k3s"];

@@ -2,19 +2,17 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::ensure;
+use bko_testkit::bench::report;
 use bko_testkit::host::{Farm, Who, cached};
 use bko_testkit::incus::{Incus, state_on_disk};
 use bko_testkit::tools::Tools;
 
-use report::{Table, each};
+use bko_testkit::bench::report::{Table, each};
 
 const REPO: &str = "github.com/acme/shop";
 

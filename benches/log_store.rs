@@ -6,12 +6,6 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, reason = "a benchmark may panic")]
 
-#[path = "support/process.rs"]
-#[allow(dead_code, reason = "other benchmarks use the rest")]
-mod process;
-#[path = "support/report.rs"]
-mod report;
-
 use std::fmt::Write as _;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -19,6 +13,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use bko_apps_core::api::definitions;
 use bko_apps_core::project::PUSH_SECRET;
+use bko_testkit::bench::process;
+use bko_testkit::bench::report;
 use bko_testkit::cluster::KUBECONFIG;
 use bko_testkit::executable::executable;
 use bko_testkit::log_store::{self, PASSWORD, URL};
@@ -29,7 +25,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use report::Table;
+use bko_testkit::bench::report::Table;
 
 const LINES: u64 = 1_000_000;
 const LINES_PER_REQUEST: u64 = 50_000;

@@ -2,39 +2,21 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
-#[path = "../tests/apps/cluster/dumps/job.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod job;
-#[path = "../tests/apps/cluster/dumps/mariadb_server.rs"]
-mod mariadb_server;
-#[path = "support/report.rs"]
-mod report;
-
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Result;
 use bko_apps_addons_core::mariadb::DUMP_ARGUMENTS;
-use bko_testkit::tools::Tools;
-use bko_testkit::{Tier, process};
-use job::{Job, Servers, sh};
-use mariadb_server::MariaDb;
-use report::{Table, each};
+use bko_testkit::apps::dump_job::{Job, Servers, sh};
+use bko_testkit::apps::mariadb_server::MariaDb;
+use bko_testkit::bench::report;
+use bko_testkit::bench::report::{Table, each};
+use bko_testkit::process;
 
 /// A row takes about 160 bytes of SQL.
 const ROWS_PER_MB: u64 = 6250;
 /// Two sizes show whether the memory grows with the database. Each fills the buffers of an upload in parts.
 const MEGABYTES: [u64; 2] = [200, 800];
-
-impl Tier for Servers {
-    const NAME: &str = "databases";
-    const PROGRAMS: &[&str] = &["age", "age-keygen"];
-
-    async fn start(tools: Arc<Tools>) -> Result<Self> {
-        Self::start(&tools).await
-    }
-}
 
 /// What one side takes.
 #[derive(Debug)]

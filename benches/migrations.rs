@@ -6,12 +6,6 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, reason = "the fixture is that of the tests")]
 
-#[path = "../tests/delivery/cluster/fixture.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod fixture;
-#[path = "support/report.rs"]
-mod report;
-
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -19,6 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use bko_delivery_core::migrations::{self, Engine};
 use bko_registry::{Blob, Descriptor, IMAGE_MANIFEST, Manifest};
+use bko_testkit::bench::report;
 use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::postgres::Postgres;
 use bko_testkit::registries::{Kind, Registry};
@@ -27,8 +22,8 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use kube::api::{Api, DynamicObject, ListParams, WatchEvent, WatchParams};
 use serde_json::{Value, json};
 
-use fixture::{Delivery, condition, resource};
-use report::{Table, each};
+use bko_testkit::bench::report::{Table, each};
+use bko_testkit::delivery::{Delivery, condition, resource};
 
 const PASSWORD: &str = "password";
 /// golang-migrate speaks ClickHouse's native protocol.

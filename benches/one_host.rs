@@ -2,9 +2,6 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::os::unix::net::UnixStream;
 use std::process::{ExitCode, Stdio};
 use std::sync::Arc;
@@ -15,6 +12,7 @@ use bko_farm::host::layout::Layout;
 use bko_farm::host::record::StoredProject;
 use bko_farm::host::store::Store;
 use bko_farm_core::key::ProjectKey;
+use bko_testkit::bench::report;
 use bko_testkit::host::{Farm, ROOM, Who, cached, context, printed};
 use bko_testkit::in_time;
 use bko_testkit::tools::Tools;
@@ -23,7 +21,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use report::{Table, divisor, each, in_turn};
+use bko_testkit::bench::report::{Table, divisor, each, in_turn};
 
 const REPO: &str = "github.com/acme/shop";
 

@@ -4,20 +4,18 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock and writes files")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 use anyhow::Result;
+use bko_testkit::bench::report;
 use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::{finish, program};
 
-use report::{Table, each};
+use bko_testkit::bench::report::{Table, each};
 
 const FILES: u64 = 2000;
 const FILE_SIZE: usize = 100_000;

@@ -4,19 +4,17 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock and writes files")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_testkit::bench::report;
 use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::finish;
 
-use report::Table;
+use bko_testkit::bench::report::Table;
 
 const FEW: u64 = 10;
 const CELL: &str = "gitops/envs/dev/cells/c0";

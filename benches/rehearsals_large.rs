@@ -3,33 +3,16 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "support/orders.rs"]
-mod orders;
-#[path = "../tests/apps/node/policies.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod policies;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/rehearsal.rs"]
-mod rehearsal;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::process::ExitCode;
 
 use anyhow::Result;
+use bko_testkit::bench::rehearsal;
+use bko_testkit::bench::report;
 use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Node};
 
-use report::Table;
-use world::World;
+use bko_testkit::apps::world::World;
+use bko_testkit::bench::report::Table;
 
 const MEGABYTES: u64 = 2000;
 const ROUNDS: usize = 3;
@@ -37,7 +20,8 @@ const ROUNDS: usize = 3;
 const DISK_GIBIBYTES: u32 = 20;
 
 async fn measure(world: &World) -> Result<()> {
-    let (_enforcer, s3) = (policies::enforce(world).await?, S3::start(world.node.tools(), ADDRESS).await?);
+    let (_enforcer, s3) =
+        (bko_testkit::policies::enforce(&world.node).await?, S3::start(world.node.tools(), ADDRESS).await?);
     rehearsal::install(world, &s3, "8Gi").await?;
     let mut table = Table::new("rehearsals-large");
     rehearsal::compare(world, &mut table, MEGABYTES, ROUNDS).await?;

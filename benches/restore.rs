@@ -6,28 +6,14 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "../tests/apps/node/location.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod location;
-#[path = "support/orders.rs"]
-mod orders;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use bko_testkit::apps::location;
+use bko_testkit::bench::orders;
+use bko_testkit::bench::report;
 use bko_testkit::host::ROOM;
 use bko_testkit::postgres::Postgres;
 use bko_testkit::s3::{BUCKET, Object, S3};
@@ -36,9 +22,9 @@ use futures::future::try_join_all;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use location::PREFIX;
-use report::{Table, each};
-use world::{CLIENTS, SMALL, World, condition, mentions, text, write};
+use bko_testkit::apps::location::PREFIX;
+use bko_testkit::apps::world::{CLIENTS, SMALL, World, condition, mentions, text, write};
+use bko_testkit::bench::report::{Table, each};
 
 /// The apps with a database come first, since the floor should not end with one long job.
 const APPS: [&str; 10] = ["shop0", "shop1", "shop2", "shop3", "shop4", "blog0", "blog1", "blog2", "blog3", "blog4"];

@@ -4,27 +4,13 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/forge.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod forge;
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::{edge, project};
+use bko_testkit::bench::report;
 use bko_testkit::{Node, await_condition, eventually, in_time, load_balancer};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
@@ -34,10 +20,10 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use forge::Forge;
-use internet::DOMAIN;
-use report::Table;
-use world::{HOME, World, items, name, text, write};
+use bko_testkit::apps::forge::Forge;
+use bko_testkit::apps::internet::DOMAIN;
+use bko_testkit::apps::world::{HOME, World, items, name, text, write};
+use bko_testkit::bench::report::Table;
 
 /// The `web` of `examples/hello-web`.
 const PLAIN: &str = "plain";

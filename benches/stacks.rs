@@ -3,28 +3,17 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use bko_testkit::Node;
+use bko_testkit::bench::report;
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
-use report::Table;
-use world::{CLIENTS, World, items, name, write};
+use bko_testkit::apps::world::{CLIENTS, World, items, name, write};
+use bko_testkit::bench::report::Table;
 
 const ROUNDS: usize = 5;
 const SERVICES: [&str; 5] = ["web", "api", "search", "queue", "mailer"];

@@ -5,28 +5,17 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/node/internet.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod internet;
-#[path = "../tests/apps/node/registry.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod registry;
-#[path = "support/report.rs"]
-mod report;
-#[path = "../tests/apps/node/world.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod world;
-
 use std::process::{ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use bko_testkit::bench::report;
 use bko_testkit::{Node, eventually, in_time, load_balancer};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use report::{Table, each, median};
-use world::{HOME, World, name, write};
+use bko_testkit::apps::world::{HOME, World, name, write};
+use bko_testkit::bench::report::{Table, each, median};
 
 const APP: &str = "shop";
 const CONSOLE: &str = "shpyrd.apps.example.com";

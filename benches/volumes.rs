@@ -5,14 +5,6 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark")]
 
-#[path = "../tests/apps/cluster/restic/job.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod job;
-#[path = "support/peaks.rs"]
-mod peaks;
-#[path = "support/report.rs"]
-mod report;
-
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -20,13 +12,14 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use bko_apps_addons_core::restic::Kind;
+use bko_testkit::apps::restic_job::{Job, TRUSTED, shell};
+use bko_testkit::bench::peaks::Peaks;
+use bko_testkit::bench::report;
+use bko_testkit::bench::report::{Table, each};
 use bko_testkit::host::ROOM;
 use bko_testkit::s3::{BUCKET, S3};
 use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, Tier};
-use job::{Job, TRUSTED, shell};
-use peaks::Peaks;
-use report::{Table, each};
 
 const FILES: u64 = 10_000;
 /// The mean size of a file.

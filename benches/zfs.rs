@@ -2,9 +2,6 @@
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
-#[path = "support/report.rs"]
-mod report;
-
 use std::io::Read as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -12,11 +9,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use bko_testkit::bench::report;
 use bko_testkit::host::{Farm, Who, cached, printed};
 use bko_testkit::tools::Tools;
 use bko_testkit::zfs::{pool, property, zfs};
 
-use report::{Table, divisor, each};
+use bko_testkit::bench::report::{Table, divisor, each};
 
 const REPO: &str = "github.com/acme/shop";
 

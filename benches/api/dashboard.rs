@@ -22,10 +22,10 @@ use jiff::{SignedDuration, Timestamp};
 use regex::Regex;
 use serde_json::json;
 
-use crate::console::{Console, Setup};
-use crate::fixture::Platform;
-use crate::report::{Table, divisor};
 use crate::{as_admin, millis};
+use bko_testkit::api::console::{Console, Setup};
+use bko_testkit::apps::platform::Platform;
+use bko_testkit::bench::report::{Table, divisor};
 
 /// Every fourth project is found by the search, so each query gives a full page in both farms.
 const SMALL: usize = 400;

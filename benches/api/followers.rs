@@ -9,9 +9,9 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Response;
 use serde_json::json;
 
-use crate::console::{Console, Setup};
-use crate::process::Process;
-use crate::report::{Table, divisor, each};
+use bko_testkit::api::console::{Console, Setup};
+use bko_testkit::bench::process::Process;
+use bko_testkit::bench::report::{Table, divisor, each};
 
 const SERVER: Process = Process("--roles=console");
 const FOLLOWERS: usize = 500;

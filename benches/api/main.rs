@@ -6,45 +6,24 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../../tests/api/client.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod client;
-#[path = "../../tests/api/console.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod console;
 mod dashboard;
-#[path = "../../tests/apps/cluster/export.rs"]
-mod export;
-#[path = "../../tests/apps/cluster/fixture.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod fixture;
 mod followers;
-#[path = "../../tests/api/installation.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod installation;
-#[path = "../support/process.rs"]
-#[allow(dead_code, reason = "other benchmarks use the rest")]
-mod process;
-#[path = "../../tests/apps/cluster/project.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod project;
-#[path = "../support/report.rs"]
-mod report;
 
 use std::process::{Command, ExitCode};
 
 use anyhow::{Result, ensure};
 use bko_apps_core::api::API_VERSION;
+use bko_testkit::bench::report;
 use bko_testkit::{ADDRESS, Cluster, ROOT, eventually};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 
-use console::{Console, Setup};
-use fixture::{Platform, path};
-use installation::ADMIN_TOKEN;
-use project::Project;
-use report::{Table, divisor, median};
+use bko_testkit::api::console::{Console, Setup};
+use bko_testkit::api::installation::ADMIN_TOKEN;
+use bko_testkit::apps::platform::{Platform, path};
+use bko_testkit::apps::project::Project;
+use bko_testkit::bench::report::{Table, divisor, median};
 
 const APPS: usize = 1000;
 /// Of one side in a round.

@@ -11,7 +11,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::fixture::{Delivery, resource};
+use bko_testkit::delivery::{Delivery, resource};
 
 pub(crate) const CELLS: usize = 10;
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);

@@ -5,15 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, reason = "the fixture is that of the tests")]
 
-#[path = "../../tests/delivery/cluster/fixture.rs"]
-#[allow(dead_code, reason = "the tests use the rest")]
-mod fixture;
 mod fleet;
-#[path = "../support/process.rs"]
-#[allow(dead_code, reason = "other benches use the rest")]
-mod process;
-#[path = "../support/report.rs"]
-mod report;
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -22,15 +14,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use bko_delivery_core::api::label;
 use bko_testkit::Cluster;
+use bko_testkit::bench::report;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kube::ResourceExt as _;
 use kube::api::{ListParams, WatchEvent, WatchParams};
 use serde_json::json;
 use tokio::time::sleep;
 
+use bko_testkit::bench::process::Process;
+use bko_testkit::bench::report::{Table, each, in_turn};
 use fleet::{CELLS, Fleet, LIMIT};
-use process::Process;
-use report::{Table, each, in_turn};
 
 const SERVER: Process = Process("--roles=packages");
 const PACKAGES: u64 = 100;

@@ -5,12 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, reason = "a benchmark may panic")]
 
-#[path = "../support/process.rs"]
-#[allow(dead_code, reason = "other benchmarks use the rest")]
-mod process;
 mod receiver;
-#[path = "../support/report.rs"]
-mod report;
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -22,6 +17,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bko_apps_core::api::{LogDrain, LogDrainSpec, definitions, label};
+use bko_testkit::bench::process;
+use bko_testkit::bench::report;
 use bko_testkit::executable::executable;
 use bko_testkit::process::Process;
 use bko_testkit::{ADDRESS, Node, ROOT, eventually, in_time, receivers};
@@ -31,8 +28,8 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 use tokio::time::sleep;
 
+use bko_testkit::bench::report::{Table, each};
 use receiver::Receiver;
-use report::{Table, each};
 
 const PROJECT: &str = "shop";
 const NAMESPACE: &str = "app-shop";

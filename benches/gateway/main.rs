@@ -13,8 +13,6 @@ mod namespace;
 mod poller;
 mod process;
 mod proxy;
-#[path = "../support/report.rs"]
-mod report;
 mod sink;
 mod wire;
 
@@ -26,10 +24,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use bko_testkit::bench::report;
 
 use crate::proxy::Proxy;
-use crate::report::{Table, each, median};
 use crate::wire::{DOWN, SINK_PORT, UP};
+use bko_testkit::bench::report::{Table, each, median};
 
 /// How long each load lasts.
 const SPAN: Duration = Duration::from_millis(500);

@@ -6,12 +6,11 @@
 
 mod bundle;
 mod measure;
-#[path = "../support/report.rs"]
-mod report;
 
 use std::process::{Command, ExitCode};
 
 use anyhow::{Result, ensure};
+use bko_testkit::bench::report;
 use bko_testkit::executable::executable;
 use bko_testkit::{Cluster, eventually};
 use k8s_openapi::api::core::v1::Namespace;
@@ -19,9 +18,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::Api;
 use kube::api::{DeleteParams, ListParams};
 
+use bko_testkit::bench::report::{Table, each};
 use bundle::Synthetic;
 use measure::Measured;
-use report::{Table, each};
 
 const OBJECTS: u64 = 200;
 /// In this order, and whether one object has another value.

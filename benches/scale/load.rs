@@ -10,9 +10,9 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::ListParams;
 use tokio::time::sleep;
 
-use crate::process::Process;
-use crate::report::percentile;
 use crate::{Bench, LIMIT, SERVER, projects};
+use bko_testkit::bench::process::Process;
+use bko_testkit::bench::report::percentile;
 
 pub(crate) const CLIENTS: usize = 64;
 

@@ -12,10 +12,6 @@ mod bare;
 mod connection;
 mod load;
 mod ours;
-#[path = "../support/process.rs"]
-mod process;
-#[path = "../support/report.rs"]
-mod report;
 mod zero;
 
 use std::collections::BTreeMap;
@@ -31,6 +27,7 @@ use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::validate::validate;
 use bko_testkit::Cluster;
+use bko_testkit::bench::report;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::server::{self, Server};
 use k8s_openapi::NamespaceResourceScope;
@@ -38,8 +35,8 @@ use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::runtime::wait::await_condition;
 use kube::{Api, Resource};
 
-use process::Process;
-use report::{Table, each};
+use bko_testkit::bench::process::Process;
+use bko_testkit::bench::report::{Table, each};
 
 /// The first argument of a run for one part.
 const OURS: &str = "--ours";

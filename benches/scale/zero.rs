@@ -23,8 +23,8 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
-use crate::report::{Table, divisor, each};
 use crate::{Bench, LIMIT, SERVER, key, repo};
+use bko_testkit::bench::report::{Table, divisor, each};
 
 /// etcd takes 128 operations in one transaction.
 const BATCH: usize = 25;

@@ -1,8 +1,11 @@
 //! The addresses of a cluster, in IPv4 or in IPv6.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::OnceLock;
 
 use crate::k3s;
+
+static CHOSEN: OnceLock<Family> = OnceLock::new();
 
 /// The only address family of a cluster's nodes, pods and services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,13 +15,13 @@ pub enum Family {
 }
 
 impl Family {
-    /// The one that `$BKO_FAMILY` names. Only the tier of several nodes can have IPv6.
+    /// Only the tier of several nodes can have IPv6, for a test that is [`on_ipv6`](crate::Test::on_ipv6).
     pub fn chosen() -> Self {
-        match std::env::var("BKO_FAMILY").unwrap_or_default().as_str() {
-            "" | "ipv4" => Self::V4,
-            "ipv6" => Self::V6,
-            other => panic!("BKO_FAMILY is \"{other}\"; tests know ipv4 and ipv6"),
-        }
+        CHOSEN.get().copied().unwrap_or(Self::V4)
+    }
+
+    pub(crate) fn choose(self) {
+        CHOSEN.get_or_init(|| self);
     }
 
     /// Where the control plane, DNS, the registry and the tests are.

@@ -4,11 +4,17 @@
 //! [`run`] re-executes the test binary inside namespaces of its own (see
 //! [`sandbox`]), starts a [`Tier`] there and hands it to the tests. They run
 //! inside too, so they reach the API server, pods and services directly.
+//!
+//! The other modules are the fixtures that several test programs or benches share.
 
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs, reason = "tests")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests and benches speak to a person")]
 
+pub mod api;
+pub mod apps;
 pub mod audit;
+pub mod bench;
 pub mod browser;
 pub mod clickhouse;
 pub mod cluster;
@@ -16,6 +22,9 @@ pub mod companion;
 pub mod container_runtime;
 pub mod control_plane;
 pub mod csi;
+pub mod daemon;
+pub mod delivery;
+pub mod desk;
 pub mod differences;
 pub mod executable;
 pub mod fake_kubelet;
@@ -37,6 +46,7 @@ pub mod issuer;
 pub mod k3s;
 pub mod kubelet;
 mod lan;
+mod launcher;
 mod layout;
 pub mod lineage;
 pub mod load_balancer;
@@ -55,6 +65,7 @@ pub mod played_logs;
 pub mod policies;
 pub mod postgres;
 pub mod process;
+mod program;
 pub mod provider;
 pub mod receivers;
 pub mod registration;
@@ -63,6 +74,7 @@ pub mod registry;
 pub mod replay;
 pub mod s3;
 pub mod sandbox;
+pub mod screen;
 pub mod server;
 pub mod service;
 pub mod sign_in;
@@ -72,16 +84,16 @@ pub mod tcp_proxy;
 pub mod tools;
 pub mod volumes;
 mod wait;
+pub mod workstation;
 pub mod zfs;
 pub mod zookeeper;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context;
-use libtest_mimic::{Arguments, Trial};
 use tokio::runtime::Runtime;
 
 pub use cluster::Cluster;
@@ -90,7 +102,8 @@ pub use layout::{ADDRESS, ROOT, repository};
 pub use node::Node;
 pub use nodes::Nodes;
 pub use part::{Part, repetitions};
-pub use registration::{Stage, Test, test};
+pub use program::{run, suite};
+pub use registration::{Test, test};
 use tools::Tools;
 pub use wait::{DEADLINE, Late, await_condition, eventually, in_time};
 
@@ -109,40 +122,6 @@ pub trait Tier: Send + Sync + Sized + 'static {
     fn after_test(&self) -> impl Future<Output = anyhow::Result<()>> {
         std::future::ready(Ok(()))
     }
-}
-
-/// The main function of a test binary.
-pub fn run<T: Tier>(tests: Vec<Test<T>>) -> ExitCode {
-    run_with(Arguments::from_args(), tests)
-}
-
-/// The same, with other arguments than the command line's.
-///
-/// `BKO_HALF=shared` leaves out the serial tests and `BKO_HALF=serial` the others, so that two tiers can share the work.
-/// `BKO_ONLY` keeps the tests whose names begin so.
-pub fn run_with<T: Tier>(arguments: Arguments, mut tests: Vec<Test<T>>) -> ExitCode {
-    let only = std::env::var("BKO_ONLY").unwrap_or_default();
-    tests.retain(|test| test.name().starts_with(&only));
-    match std::env::var("BKO_HALF").as_deref() {
-        Ok("shared") => tests.retain(|test| !test.is_serial()),
-        Ok("serial") => tests.retain(Test::is_serial),
-        // A serial test among the others would make all threads wait for the slowest.
-        _ => tests.sort_by_key(Test::is_serial),
-    }
-    let stage = Arc::new(OnceLock::new());
-    let on_k3s: Vec<bool> = tests.iter().map(Test::is_on_k3s).collect();
-    let trials: Vec<Trial> = tests.into_iter().map(|test| test.into_trial(&stage)).collect();
-    let selected = |trial: &Trial| !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial);
-    if arguments.list || !trials.iter().any(selected) {
-        return libtest_mimic::run(&arguments, trials).exit_code();
-    }
-    if trials.iter().zip(on_k3s).all(|(trial, on_k3s)| on_k3s || !selected(trial)) {
-        k3s::choose();
-    }
-    enter::<T>(|tier, runtime| {
-        let _ = stage.set(Stage::new(tier, runtime.handle().clone()));
-        libtest_mimic::run(&arguments, trials).exit_code()
-    })
 }
 
 /// Runs `body` with a tier, inside the sandbox, and returns its exit code

@@ -1,30 +1,26 @@
 //! The parts of `make test-full`, as far as tests know of them.
 
-/// A group of tests that their tier leaves out or shortens. `$BKO_PART` names the one that runs.
+/// A group of tests that CI leaves out or shortens. `$BKO_PART` names the one that runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// With the static, optimised executable: bounds on memory, and the main job.
-    Release,
+    /// Further cases of features that have one in CI.
+    Variants,
     /// What lasts long or repeats often.
     Soak,
-    /// Further cases of features that have one in their tier.
-    Variants,
-    /// A tier with its variants, on the newest Kubernetes.
-    Kubernetes,
-    /// With Helm 3.
-    Helm3,
-    /// With the controllers of Flux.
-    Flux,
-    /// With base images of Node, Python and nginx.
-    OrdinaryApps,
-    /// With images of WordPress, RabbitMQ, Flower and Mosquitto.
-    Stacks,
-    /// On the node that is made of the parts of k3s.
-    K3s,
-    /// On several nodes.
-    Nodes,
-    /// With the programs that we integrate with, such as cert-manager and Keycloak.
+    /// The soak of backups and restores.
+    Backups,
+    /// Ordinary apps on the base images of Node, Python and nginx, and Compose stacks.
+    Apps,
+    /// With the programs that we integrate with, such as Flux, Helm 3, cert-manager and Keycloak.
     Integrations,
+    /// The second step of `integrations`: the cases of CI and their variants, on the newest Kubernetes.
+    Kubernetes,
+    /// On the node that is made of the parts of k3s, and on several nodes.
+    Machines,
+    /// With the static, optimised executable: bounds on memory, and the main job.
+    Release,
+    /// The second step of `release`: from an earlier release, and back.
+    Upgrade,
 }
 
 impl Part {
@@ -33,30 +29,30 @@ impl Part {
         Self::chosen() == Some(self)
     }
 
-    /// The part that runs; none in an ordinary tier.
+    /// Whether tests take their long form.
+    pub fn is_soak() -> bool {
+        matches!(Self::chosen(), Some(Self::Soak | Self::Backups))
+    }
+
+    /// The part that runs; none in CI.
     pub fn chosen() -> Option<Self> {
         match std::env::var("BKO_PART").unwrap_or_default().as_str() {
             "" => None,
-            "release" => Some(Self::Release),
-            "soak" => Some(Self::Soak),
             "variants" => Some(Self::Variants),
-            "kubernetes" => Some(Self::Kubernetes),
-            "helm3" => Some(Self::Helm3),
-            "flux" => Some(Self::Flux),
-            "ordinary-apps" => Some(Self::OrdinaryApps),
-            "stacks" => Some(Self::Stacks),
-            "k3s" => Some(Self::K3s),
-            "nodes" => Some(Self::Nodes),
+            "soak" => Some(Self::Soak),
+            "backups" => Some(Self::Backups),
+            "apps" => Some(Self::Apps),
             "integrations" => Some(Self::Integrations),
+            "kubernetes" => Some(Self::Kubernetes),
+            "machines" => Some(Self::Machines),
+            "release" => Some(Self::Release),
+            "upgrade" => Some(Self::Upgrade),
             other => panic!("BKO_PART is \"{other}\"; src/testkit/part.rs has the names"),
         }
     }
 }
 
-/// How often a long test repeats: in full when `BKO_REPEAT` is `full`, as in a soak; else a tenth, at least once.
+/// How often a long test repeats: in full in a soak, else a tenth, at least once.
 pub fn repetitions(full: usize) -> usize {
-    match std::env::var("BKO_REPEAT").as_deref() {
-        Ok("full") => full,
-        _ => full.div_ceil(10),
-    }
+    if Part::is_soak() { full } else { full.div_ceil(10) }
 }

@@ -1,15 +1,13 @@
-//! How a test is registered: a name, an asynchronous function, whether it
-//! needs the cluster for itself, and which command runs it.
+//! How a test is registered: a name, an asynchronous function, how much of the cluster it needs for itself, and which
+//! part runs it.
 
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use libtest_mimic::{Failed, Trial};
-use tokio::runtime::Handle;
 use tokio::sync::RwLock;
 
-use crate::{Late, Part, Tier, k3s};
+use crate::{Family, Late, Node, Part, Tier, k3s};
 
 /// How long a test may take, unless it says otherwise.
 const LIMIT: Duration = Duration::from_secs(600);
@@ -19,29 +17,35 @@ const SOAK_LIMIT: Duration = Duration::from_secs(2700);
 
 type Run<T> = Box<dyn FnOnce(Arc<T>) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> + Send>;
 
-/// What the tests of a binary run on.
-pub struct Stage<T> {
+/// A tier that is up, and the lock by which its tests take turns.
+pub(crate) struct Stage<T> {
     tier: Arc<T>,
-    runtime: Handle,
     /// Shared by ordinary tests, held alone by serial ones.
     turn: RwLock<()>,
 }
 
 impl<T> Stage<T> {
-    /// A stage on a tier that is up.
-    pub fn new(tier: Arc<T>, runtime: Handle) -> Self {
-        Self { tier, runtime, turn: RwLock::new(()) }
+    pub(crate) fn new(tier: Arc<T>) -> Self {
+        Self { tier, turn: RwLock::new(()) }
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Isolation {
+    Shared,
+    Serial,
+    Alone,
 }
 
 /// A test on a tier.
 pub struct Test<T> {
+    group: &'static str,
     name: String,
-    serial: bool,
+    isolation: Isolation,
     guard: bool,
     on_k3s: bool,
-    /// Whether its tier runs it outside of the parts.
-    ordinary: bool,
+    family: Family,
+    is_in_ci: bool,
     parts: Vec<Part>,
     limit: Duration,
     run: Run<T>,
@@ -53,9 +57,18 @@ where
     F: FnOnce(Arc<T>) -> R + Send + 'static,
     R: Future<Output = anyhow::Result<()>> + 'static,
 {
-    let name = name.replace(' ', "");
-    let run: Run<T> = Box::new(move |tier| Box::pin(run(tier)));
-    Test { name, serial: false, guard: false, on_k3s: false, ordinary: true, parts: Vec::new(), limit: LIMIT, run }
+    Test {
+        group: "",
+        name: name.replace(' ', ""),
+        isolation: Isolation::Shared,
+        guard: false,
+        on_k3s: false,
+        family: Family::V4,
+        is_in_ci: true,
+        parts: Vec::new(),
+        limit: LIMIT,
+        run: Box::new(move |tier| Box::pin(run(tier))),
+    }
 }
 
 /// Registers a function under its own path.
@@ -66,15 +79,32 @@ macro_rules! test {
     };
 }
 
-impl<T: Send + Sync + 'static> Test<T> {
+/// Why a test has failed.
+pub(crate) struct Failure {
+    pub(crate) message: String,
+    /// It has only missed a deadline, and guards nothing.
+    pub(crate) may_run_again: bool,
+}
+
+impl<T: Tier> Test<T> {
     /// No other test runs at the same time: for what belongs to the whole cluster.
     pub fn serial(self) -> Self {
-        Self { serial: true, ..self }
+        Self { isolation: self.isolation.max(Isolation::Serial), ..self }
     }
 
-    /// It runs alone on the [`k3s`] node, which starts when only such tests are chosen.
+    /// It gets a new cluster of its own. CI starts only one node, so such a test belongs to a part.
+    pub fn alone(self) -> Self {
+        Self { isolation: Isolation::Alone, ..self }
+    }
+
+    /// It runs alone on the [`k3s`] node.
     pub fn on_k3s(self) -> Self {
-        Self { on_k3s: true, ..self.serial() }
+        Self { on_k3s: true, ..self.alone() }
+    }
+
+    /// It runs alone on a cluster that has only IPv6.
+    pub fn on_ipv6(self) -> Self {
+        Self { family: Family::V6, name: format!("{}::ipv6", self.name), ..self.alone() }
     }
 
     /// It may take this long, if that is more than other tests may.
@@ -82,12 +112,12 @@ impl<T: Send + Sync + 'static> Test<T> {
         Self { limit: limit.max(self.limit), ..self }
     }
 
-    /// It runs in this part of `make test-full`, and not with its tier.
+    /// It runs in this part of `make test-full`, and not in CI.
     pub fn only_in(self, part: Part) -> Self {
-        Self { ordinary: false, ..self.also_in(part) }
+        Self { is_in_ci: false, ..self.also_in(part) }
     }
 
-    /// Its feature has another case in the tier, so it runs in the part `variants`.
+    /// Its feature has another case in CI, so it runs in the part `variants`.
     pub fn variant(self) -> Self {
         self.only_in(Part::Variants)
     }
@@ -103,78 +133,62 @@ impl<T: Send + Sync + 'static> Test<T> {
         Self { guard: true, ..self }
     }
 
-    /// The path of its function.
-    pub fn name(&self) -> &str {
-        &self.name
+    pub(crate) fn in_group(self, group: &'static str) -> Self {
+        Self { group, ..self }
     }
 
-    pub(crate) fn is_serial(&self) -> bool {
-        self.serial
-    }
-
-    pub(crate) fn is_on_k3s(&self) -> bool {
-        self.on_k3s
-    }
-
-    /// As the test runner wants it; the stage is set before it runs.
-    pub fn into_trial(self, stage: &Arc<OnceLock<Stage<T>>>) -> Trial
-    where
-        T: Tier,
-    {
-        let stage = Arc::clone(stage);
-        let Self { name, serial, guard, on_k3s, ordinary, parts, limit, run } = self;
-        let limit = if Part::Soak.runs() { limit.max(SOAK_LIMIT) } else { limit };
-        let is_wanted = match Part::chosen() {
-            None => ordinary,
-            Some(Part::Kubernetes) => ordinary || parts.contains(&Part::Variants),
-            Some(part) => parts.contains(&part),
+    /// Nextest runs tests in the order of their names, and `.config/nextest.toml` schedules them by these suffixes.
+    pub(crate) fn full_name(&self) -> String {
+        let suffix = match self.isolation {
+            Isolation::Shared => "",
+            Isolation::Serial => "_serial",
+            Isolation::Alone => "_alone",
         };
-        let trial = Trial::test(name.clone(), move || {
-            let Stage { tier, runtime, turn } = stage.get().ok_or("the cluster is not up")?;
-            if on_k3s && !k3s::is_chosen() {
-                return Err("it needs a node of its own: choose no other test beside it".into());
-            }
-            runtime.block_on(async {
-                let (_shared, _alone);
-                if serial {
-                    _alone = turn.write().await;
-                } else {
-                    _shared = turn.read().await;
-                }
-                let mut record = Record { name, begun: Instant::now(), may_run_again: false };
-                let checked = async {
-                    run(Arc::clone(tier)).await?;
-                    tier.after_test().await
-                };
-                let outcome = tokio::time::timeout(limit, checked).await;
-                let outcome = outcome.unwrap_or_else(|_| Err(Late(format!("the test, within {limit:?}")).into()));
-                record.may_run_again = !guard && outcome.as_ref().is_err_and(anyhow::Error::is::<Late>);
-                outcome.map_err(|error| failed(&error))
-            })
-        });
-        trial.with_ignored_flag(!is_wanted)
+        format!("{}{suffix}::{}", self.group, self.name)
     }
-}
 
-/// Tells `tests/runner` how a test went, also when it panics.
-struct Record {
-    name: String,
-    begun: Instant,
-    may_run_again: bool,
-}
+    /// Names the cluster that it shares with other tests. Each group has its own, since groups install conflicting
+    /// things. Only a node is so slow to start and to fill that CI takes one for all.
+    pub(crate) fn shared_cluster(&self) -> Option<&'static str> {
+        let is_for_all = Part::chosen().is_none() && T::NAME == Node::NAME;
+        (self.isolation != Isolation::Alone).then_some(if is_for_all { T::NAME } else { self.group })
+    }
 
-impl Drop for Record {
-    fn drop(&mut self) {
-        if std::env::var_os("BKO_RECORD").is_some() {
-            let verdict = if self.may_run_again { "late" } else { "final" };
-            // One write, so that the lines of two tests do not mix.
-            let line = format!("bko-record {} {:.3} {verdict}\n", self.name, self.begun.elapsed().as_secs_f64());
-            eprint!("{line}");
+    pub(crate) fn is_wanted(&self) -> bool {
+        match Part::chosen() {
+            None => self.is_in_ci,
+            Some(Part::Kubernetes) => self.is_in_ci || self.parts.contains(&Part::Variants),
+            Some(part) => self.parts.contains(&part),
         }
+    }
+
+    /// Makes the tier that starts next the kind that this test needs.
+    pub(crate) fn choose_tier(&self) {
+        if self.on_k3s {
+            k3s::choose();
+        }
+        self.family.choose();
+    }
+
+    pub(crate) async fn run_on(self, Stage { tier, turn }: &Stage<T>) -> Result<(), Failure> {
+        let (_shared, _alone);
+        if self.isolation == Isolation::Shared {
+            _shared = turn.read().await;
+        } else {
+            _alone = turn.write().await;
+        }
+        let limit = if Part::is_soak() { self.limit.max(SOAK_LIMIT) } else { self.limit };
+        let checked = async {
+            (self.run)(Arc::clone(tier)).await?;
+            tier.after_test().await
+        };
+        let outcome = tokio::time::timeout(limit, checked).await;
+        let outcome = outcome.unwrap_or_else(|_| Err(Late(format!("the test, within {limit:?}")).into()));
+        outcome.map_err(|error| Failure { message: causes(&error), may_run_again: !self.guard && error.is::<Late>() })
     }
 }
 
 /// What went wrong and why; a backtrace of an error would hide both.
-pub fn failed(error: &anyhow::Error) -> Failed {
-    Failed::from(error.chain().map(ToString::to_string).collect::<Vec<_>>().join("\n  caused by: "))
+pub fn causes(error: &anyhow::Error) -> String {
+    error.chain().map(ToString::to_string).collect::<Vec<_>>().join("\n  caused by: ")
 }

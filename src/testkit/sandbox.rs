@@ -87,6 +87,11 @@ pub fn run(
     }
 }
 
+/// Whether this process is one of those that [`run`] has started.
+pub(crate) fn is_inside() -> bool {
+    std::env::var_os(ROLE).is_some()
+}
+
 /// This executable again, with the same arguments, in another role.
 fn again(role: &str) -> anyhow::Result<Command> {
     let executable = std::env::current_exe().context("finding this executable")?;

@@ -49,7 +49,6 @@ check_memory() {
 check_traefik() {
     [ ! -x "$BKO_CACHE/bin/traefik" ] || return 0
     [ "$(uname -m)" = x86_64 ] || no_node "its prebuilt programs are for x86_64, and this is $(uname -m)"
-    [ "${BKO_PREBUILT:-}" != no ] || no_node "it needs a prebuilt Traefik, and BKO_PREBUILT is \"no\""
     command -v micromamba >/dev/null ||
         no_node "micromamba, which fetches its programs, is not installed (https://mamba.readthedocs.io)"
 }

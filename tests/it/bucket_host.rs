@@ -1,4 +1,4 @@
-//! What the installer renders for the public host of buckets. `tests/apps/node/uploads.rs` runs it.
+//! What the installer renders for the public host of buckets. `tests/node/apps/uploads.rs` runs it.
 
 use bko_apps_core::edge::annotation;
 use bko_apps_core::validate;

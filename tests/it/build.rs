@@ -15,7 +15,6 @@ mod bake;
 mod builders;
 mod ci;
 mod connection_errors;
-pub(crate) mod daemon;
 mod docker_flags;
 mod ends;
 mod exec;

@@ -231,8 +231,8 @@ fn older_spellings_of_the_same_are_taken() {
 }
 
 #[test]
-#[ignore = "needs groff; run make test"]
-fn every_command_has_a_man_page_that_reads_well_and_holds_no_value_of_a_variable() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_every_command_has_a_man_page_that_reads_well_and_holds_no_value_of_a_variable() {
     fn walk(command: &clap::Command, found: &mut Vec<String>) {
         found.push(command.get_bin_name().unwrap_or(command.get_name()).replace(' ', "-"));
         command.get_subcommands().filter(|sub| !sub.is_hide_set()).for_each(|sub| walk(sub, found));

@@ -178,7 +178,8 @@ fn oci_asks_only_for_what_oke_gives() {
 const DOMAINS: [&str; 2] = ["gateway.domains=builds.example.com", "apps.routing.domain=apps.example.com"];
 
 #[test]
-fn a_reserved_address_is_where_its_cloud_reads_it() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_a_reserved_address_is_where_its_cloud_reads_it() {
     for (service, value) in [("buildkit-operator-gateway", "gateway"), ("bko-edge", "edge")] {
         let with =
             |cloud: &str, more: &[&str]| embedded("apps", &[&DOMAINS, more, &[&format!("cloud={cloud}")]].concat());

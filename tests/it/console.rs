@@ -1,4 +1,4 @@
-//! What the installer renders for the console and its database. `tests/api` and `tests/apps/node` run it.
+//! What the installer renders for the console and its database. `tests/cluster/api` and `tests/node/apps` run it.
 
 use std::collections::BTreeSet;
 

@@ -145,7 +145,8 @@ fn the_registry_gets_a_free_address_and_keeps_its_own() {
 }
 
 #[test]
-fn a_folder_that_containerd_does_not_read_is_named() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_a_folder_that_containerd_does_not_read_is_named() {
     let found = |version: &str, set: &[&str]| {
         let mut findings = (FAMILY.check)(&apps(set), &cluster(version, &[]));
         findings.retain(|finding| finding.check.name() == "node-folder");

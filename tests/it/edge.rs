@@ -1,4 +1,4 @@
-//! What the installer renders for the edge and the console. `tests/apps/node` runs it.
+//! What the installer renders for the edge and the console. `tests/node/apps` runs it.
 
 mod passes;
 
@@ -71,7 +71,8 @@ fn traefik_reads_only_its_namespace_and_calls_nobody() {
 }
 
 #[test]
-fn with_the_log_store_the_edge_logs_only_failed_and_slow_requests_unless_all_are_asked_for() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_with_the_log_store_the_edge_logs_only_failed_and_slow_requests_unless_all_are_asked_for() {
     let access_log = |more: &[&str]| {
         let rendered = apps(&[&["apps.drains.enabled=true", "apps.logs.enabled=true"], more].concat());
         file(&rendered, "static.yaml")["accessLog"].take()
@@ -238,7 +239,8 @@ fn only_named_proxies_are_believed() {
 }
 
 #[test]
-fn go_collects_seldom_and_below_the_limit_of_the_pod() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_go_collects_seldom_and_below_the_limit_of_the_pod() {
     let collector = |set: &[&str]| {
         let rendered = apps(set);
         let env = &pod(&rendered, TRAEFIK)["containers"][0]["env"];
@@ -290,7 +292,8 @@ fn installer_and_controller_agree_on_issuer_and_wildcard() {
 }
 
 #[test]
-fn a_solver_gets_an_issuer_for_each_directory() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_a_solver_gets_an_issuer_for_each_directory() {
     let made = |directory: &str| {
         let rendered = apps(&[DOMAIN, EMAIL, SOLVER, &format!("edge.certificates.acme.directory={directory}")]);
         let name = configuration(&rendered).unwrap().edge.cert_manager.name;
@@ -360,7 +363,8 @@ fn policies_admit_the_controller_to_the_admin_port_and_the_edge_to_the_console()
 }
 
 #[test]
-fn trusted_daemons_reach_the_public_ports_unless_the_load_balancer_is_restricted() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_trusted_daemons_reach_the_public_ports_unless_the_load_balancer_is_restricted() {
     let further = |set: &[&str]| {
         let rendered = apps(set);
         let rules = list(&body(&rendered, "NetworkPolicy buildkit-builds/bko-apps-daemons")["spec"]["egress"]);

@@ -17,6 +17,7 @@ mod addon_kinds;
 mod answering;
 mod apps;
 mod architecture;
+mod benches;
 mod bucket_host;
 mod build;
 mod cache_folder;

@@ -1,4 +1,4 @@
-//! Scrape objects, alerts and dashboards as they are rendered. `tests/apps/node/monitors.rs` runs them.
+//! Scrape objects, alerts and dashboards as they are rendered. `tests/node/apps/monitors.rs` runs them.
 
 use std::collections::BTreeSet;
 use std::fs::{read_to_string, write};

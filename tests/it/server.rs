@@ -1,4 +1,4 @@
-//! What the installer renders for one server, and what it reads of its node. `tests/apps/node` runs it.
+//! What the installer renders for one server, and what it reads of its node. `tests/node/apps` runs it.
 
 use bko_apps_core::api::Issuer;
 use bko_apps_registry::install::{configuration, host_ports, next_steps};

@@ -2,7 +2,7 @@
 """Records what a release stores.
 
 record.py host FOLDER EXECUTABLE     runs `up`: its state folder, and the answers of its control socket
-record.py cluster FOLDER             reads the cluster of the part `upgrade`, from the folder of its user
+record.py cluster FOLDER             reads the cluster of `make upgrade`, from the folder of its user
 record.py data FOLDER LOCATION       the same for people, add-ons and backups; LOCATION is the folder of the backups
 """
 

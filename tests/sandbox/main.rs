@@ -5,7 +5,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a victim tells when it is up")]
 
-#[path = "../runner/processes.rs"]
 mod processes;
 mod traces;
 mod victim;
@@ -94,7 +93,7 @@ fn assert_one_disk() {
 }
 
 fn trial(name: &str, run: fn() -> anyhow::Result<()>) -> Trial {
-    Trial::test(name, move || run().map_err(|error| bko_testkit::registration::failed(&error)))
+    Trial::test(name, move || run().map_err(|error| bko_testkit::registration::causes(&error).into()))
 }
 
 fn main() -> ExitCode {

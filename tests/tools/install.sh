@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs what all tiers of tests need, into ${BKO_CACHE:-~/.cache/bko}/bin:
+# Installs what the tests of CI need, into ${BKO_CACHE:-~/.cache/bko}/bin:
 #
 #   1. Debian packages, when some are missing (as root, or by sudo without a password);
 #   2. programs written in Go: from conda-forge where prebuilt.txt names them and micromamba is
@@ -29,7 +29,7 @@
 #   rust-src    the source of Rust's standard library, from conda-forge
 #
 # Does nothing when everything is there. What apt, Go and the others print goes to tools.log beside
-# bin, and is shown when they fail. BKO_PREBUILT=no builds everything. KUBEBUILDER_ASSETS may name a
+# bin, and is shown when they fail. KUBEBUILDER_ASSETS may name a
 # folder with Kubernetes binaries (as envtest has them); what it holds is not built.
 set -euo pipefail
 exec </dev/null
@@ -235,7 +235,6 @@ programs() {
     local module pins fetch=() stamps=() build=() slow=()
     for module in "$@"; do
         pins=$(grep "^$module " "$here/prebuilt.txt") || { build+=("$module"); continue; }
-        [ "${BKO_PREBUILT:-}" != no ] || { build+=("$module"); continue; }
         [ ! -e "$bin/.$module-$(key <<<"$pins")" ] || continue
         if [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
             fetch+=("$module") stamps+=("$bin/.$module-$(key <<<"$pins")")
@@ -251,7 +250,7 @@ programs() {
     if [ ${#fetch[@]} -gt 0 ]; then
         say "fetching prebuilt programs from conda-forge"
         logged "$here/prebuilt.sh" "$bin" "${fetch[@]}" ||
-            fail "the programs of tests/tools/prebuilt.txt could not be fetched" "see above; BKO_PREBUILT=no builds them from source"
+            fail "the programs of tests/tools/prebuilt.txt could not be fetched" "see above"
         for module in "${fetch[@]}"; do rm -f "$bin/.$module-"*; done
         # The prebuilt Gitea has its own.
         [[ " ${fetch[*]} " != *" gitea "* ]] || rm -rf "$bin/gitea-assets"
@@ -263,7 +262,7 @@ programs() {
 # Traefik, Valkey, Garage, restic and rclone have no go.mod here, so they are prebuilt or yours to bring.
 # The echo stays out of bin, where it would hide a command.
 apps_programs() {
-    if [ "${BKO_PREBUILT:-}" != no ] && [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
+    if [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
         programs traefik valkey garage restic rclone
     fi
     local program
@@ -279,7 +278,7 @@ apps_programs() {
 }
 
 demo_programs() {
-    if [ "${BKO_PREBUILT:-}" != no ] && [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
+    if [ "$(uname -m)" = x86_64 ] && command -v micromamba >/dev/null; then
         programs traefik
     fi
     [ -x "$bin/traefik" ] || fail "traefik is missing, and is not built from source" \
@@ -415,6 +414,18 @@ rust_source() {
     local version
     version=$(cd "$here" && rustc --version | cut -d' ' -f2)
     from_conda rust-src "$version" lib/rustlib/src/rust/library 'run "rustup component add rust-src"'
+}
+
+# From conda-forge, else built from source: minutes.
+cargo_nextest() {
+    local version=0.9.132 folder
+    folder=${bin%/bin}/cargo-nextest-$version
+    if [ ! -e "$folder/bin/cargo-nextest" ] && ! command -v micromamba >/dev/null; then
+        say "building cargo-nextest $version"
+        (cd / && logged env -u CARGO_TARGET_DIR -u RUSTFLAGS cargo install --locked --root "$folder" --version "$version" cargo-nextest) ||
+            fail "cargo-nextest $version could not be built" "see above"
+    fi
+    from_conda cargo-nextest "$version" bin/cargo-nextest "install it with Cargo"
 }
 
 # From conda-forge, else built from source.
@@ -648,7 +659,7 @@ kubernetes)
     exit
     ;;
 demo) debian_packages; demo_programs; programs "${node[@]}" ;;
-test) debian_packages; apps_programs; programs "${node[@]}" oras versitygw; cargo_deny; nodejs ;;
+test) debian_packages; apps_programs; programs "${node[@]}" oras versitygw; cargo_deny; cargo_nextest; nodejs ;;
 all)
     debian_packages
     apps_programs
@@ -666,6 +677,7 @@ all)
     from_pypi openapi-python-client 0.29.1
     lineage_schemas
     cargo_deny
+    cargo_nextest
     npm_packages dashboard
     github_openapi
     ;;

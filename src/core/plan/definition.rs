@@ -314,7 +314,7 @@ mod tests {
     }
 
     /// The definition of the reference, as its chart installs it.
-    const REFERENCE: &str = include_str!("../../../tests/farm/cluster/installer/reference-crd.json");
+    const REFERENCE: &str = include_str!("../../../tests/cluster/farm/installer/reference-crd.json");
 
     #[test]
     fn ours_accepts_what_the_reference_has_made_and_says_what_it_does_not() {

@@ -1,4 +1,4 @@
-// A developer finds the causes of past faults on the log page. `tests/apps/node/causes.rs` has planted them.
+// A developer finds the causes of past faults on the log page. `tests/node/apps/causes.rs` has planted them.
 
 import { given, mentions, tell } from "./kit/story.js";
 import { Visitor } from "./kit/visitor.js";

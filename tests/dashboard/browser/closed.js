@@ -1,4 +1,4 @@
-// People sign in before an app, through Traefik. `tests/apps/node/integrations/firefox.rs` has closed the app.
+// People sign in before an app, through Traefik. `tests/node/apps/integrations/firefox.rs` has closed the app.
 
 import assert from "node:assert/strict";
 

@@ -1,5 +1,5 @@
 // A new person gets from a private repository to a rollback on a real node, by links and buttons alone.
-// `tests/apps/node/journey.rs` has made the repository and the account.
+// `tests/node/apps/journey.rs` has made the repository and the account.
 
 import assert from "node:assert/strict";
 

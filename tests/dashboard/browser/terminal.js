@@ -1,4 +1,4 @@
-// A developer uses the terminal on a real node, through Traefik. `tests/apps/node/browser.rs` has made the app.
+// A developer uses the terminal on a real node, through Traefik. `tests/node/apps/browser.rs` has made the app.
 
 import assert from "node:assert/strict";
 

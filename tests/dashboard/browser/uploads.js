@@ -1,5 +1,5 @@
 // A page of an app uses a bucket, by URLs that the AWS SDK has presigned with the variables of the app's instance.
-// `tests/apps/node/uploads.rs` has made the apps.
+// `tests/node/apps/uploads.rs` has made the apps.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 // An author publishes a post with a picture in WordPress, or a reader finds that post.
-// `tests/apps/node/stacks/wordpress.rs` has deployed the site. Without a password, only the reader comes.
+// `tests/node/apps/stacks/wordpress.rs` has deployed the site. Without a password, only the reader comes.
 
 import assert from "node:assert/strict";
 

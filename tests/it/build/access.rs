@@ -137,7 +137,7 @@ async fn the_routing_api_is_reached_through_the_gateway_without_dns() {
     assert!(printed.contains("hint: use a name that the certificate has"), "{printed}");
     // An authority of its own replaces that of the daemons.
     let mut command = farm.build(&["--api-ca", &farm.path("other/ca.pem").display().to_string()]);
-    super::daemon::Authority::new().client_folder(&super::daemon::Authority::new(), &farm.path("other"));
+    bko_testkit::daemon::Authority::new().client_folder(&bko_testkit::daemon::Authority::new(), &farm.path("other"));
     command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("https://api.builds.example.test:{}", address.port()));
     let printed = ends_with(1, command).await;
     assert!(printed.contains("is not trusted") && printed.contains("--api-ca"), "{printed}");
@@ -179,8 +179,8 @@ async fn proxy() -> (SocketAddr, Heads) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn proxies_of_the_environment_are_used() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_proxies_of_the_environment_are_used() {
     let farm = Farm::start().await;
     let tls = terminator(&farm, &["localhost"]).await;
     for (variable, url, want) in [

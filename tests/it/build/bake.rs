@@ -48,8 +48,8 @@ async fn a_bake_file_is_built_on_the_daemon_of_its_project() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn a_compose_file_is_too_with_other_values_where_they_are_wanted() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_a_compose_file_is_too_with_other_values_where_they_are_wanted() {
     let farm = furnished().await;
     std::fs::write(farm.path("context/compose.yaml"), COMPOSE).unwrap();
     let args = ["--file", "compose.yaml", "--set", "*.output=type=local,dest=composed", "web"];
@@ -103,8 +103,8 @@ async fn a_build_of_such_a_file_is_told_the_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn however_a_bake_ends_it_is_released() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_however_a_bake_ends_it_is_released() {
     let farm = furnished().await;
     farm.dockerfile("RUN exit 7");
     ends_with(1, farm.verb("bake", &[RESULT])).await;

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::net::{TcpListener, TcpStream};
 
-use super::daemon::tools;
 use super::farm::{Farm, KEY, RESULT, ends, ends_with, stderr};
 use crate::router::memory::Step;
+use bko_testkit::daemon::tools;
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -89,8 +89,8 @@ async fn the_builder_s_exit_code_is_ours() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn further_arguments_reach_the_builder() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_further_arguments_reach_the_builder() {
     let farm = Farm::start().await;
     // It is 125 through Docker's command, and 1 from buildx alone.
     let refusal = ends(farm.docker_buildx(&["build", "--no-such-flag"])).await.status.code().unwrap();
@@ -126,8 +126,8 @@ async fn no_builder_outlives_its_build_and_none_is_dialled_afterwards() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn builders_that_earlier_versions_and_killed_builds_left_are_forgotten_undialled() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_builders_that_earlier_versions_and_killed_builds_left_are_forgotten_undialled() {
     let (gateway, dialled) = counted().await;
     let farm = Farm::start().await;
     let names =
@@ -165,7 +165,7 @@ async fn counted() -> (SocketAddr, Arc<AtomicUsize>) {
         while let Ok((mut client, _)) = listener.accept().await {
             count.fetch_add(1, Ordering::SeqCst);
             tokio::spawn(async move {
-                let mut daemon = TcpStream::connect(super::daemon::daemon().address).await.unwrap();
+                let mut daemon = TcpStream::connect(bko_testkit::daemon::daemon().address).await.unwrap();
                 let _ = tokio::io::copy_bidirectional(&mut client, &mut daemon).await;
             });
         }
@@ -200,7 +200,7 @@ pub(super) async fn two_daemons(name: &'static str) -> SocketAddr {
                 let mut hello = vec![0; 4096];
                 let length = client.peek(&mut hello).await.unwrap();
                 let second = String::from_utf8_lossy(&hello[..length]).contains(name);
-                let daemon = if second { super::daemon::second() } else { super::daemon::daemon() };
+                let daemon = if second { bko_testkit::daemon::second() } else { bko_testkit::daemon::daemon() };
                 let mut daemon = TcpStream::connect(daemon.address).await.unwrap();
                 let _ = tokio::io::copy_bidirectional(&mut client, &mut daemon).await;
             });
@@ -261,8 +261,8 @@ async fn the_lines_of_a_dry_run_make_one_builder_with_a_node_for_each_architectu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn a_stage_is_built_on_the_daemon_of_the_project_and_a_target_on_its_own() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_a_stage_is_built_on_the_daemon_of_the_project_and_a_target_on_its_own() {
     let farm = Farm::start().await;
     farm.dockerfile("RUN echo staged > /result");
     for builder in crate::sample(["buildx", "buildctl"]) {

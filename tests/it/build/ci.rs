@@ -11,8 +11,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
 use super::access::mint;
-use super::daemon::DOMAIN;
 use super::farm::{Farm, KEY, REPO, Running, TOKEN, ends, ends_with, stderr, which};
+use bko_testkit::daemon::DOMAIN;
 
 const FOLDER: &str = "examples/ci";
 const SHA: &str = "0123456789abcdef";
@@ -463,8 +463,8 @@ fn recipe(ci: &Ci) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn the_documented_lines_build_again_and_again_and_stop_at_the_first_error() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_the_documented_lines_build_again_and_again_and_stop_at_the_first_error() {
     let ci = Ci::start().await;
     let (script, image) = (recipe(&ci), format!("{}/shop:1", ci.registry));
     for shell in ["dash", "dash", "bash"] {

@@ -13,9 +13,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::daemon::Authority;
 use super::farm::{Farm, ends_with};
 use super::refusals::{gives_up, has};
+use bko_testkit::daemon::Authority;
 
 /// A server that wants a client certificate, as a daemon does.
 async fn demanding(authority: &Authority) -> SocketAddr {

@@ -14,9 +14,9 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::daemon::{Authority, DOMAIN, daemon, tools};
 use crate::router::memory::Memory;
 use crate::router::{Server, tokens};
+use bko_testkit::daemon::{Authority, DOMAIN, daemon, tools};
 
 /// What the routing API wants to see.
 pub(crate) const TOKEN: &str = "s3cret";

@@ -180,8 +180,8 @@ async fn no_line_of_a_secret_becomes_a_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn a_secret_of_several_lines_reaches_the_build_whole() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_a_secret_of_several_lines_reaches_the_build_whole() {
     let farm = Farm::start().await;
     farm.dockerfile(
         "RUN --mount=type=secret,id=key --mount=type=secret,id=npm cat /run/secrets/key /run/secrets/npm > /result",

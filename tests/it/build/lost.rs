@@ -9,8 +9,8 @@ use bko_testkit::held::Held;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use super::daemon::daemon;
 use super::farm::{Farm, RESULT, Running, ends_with};
+use bko_testkit::daemon::daemon;
 
 /// Stands before the daemon: relays so many connections, then cuts all.
 struct Cutter {
@@ -96,8 +96,8 @@ async fn in_variants_a_program_reads_of_it_in_json_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn a_builder_that_finds_no_daemon_has_begun_nothing() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_a_builder_that_finds_no_daemon_has_begun_nothing() {
     for builder in crate::sample(["buildx", "buildctl"]) {
         // Ours is let through, the builder's are not.
         let cutter = Cutter::start(1).await;

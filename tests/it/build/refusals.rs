@@ -5,9 +5,9 @@ use std::time::Duration;
 use bko_farm_core::provisioner::ProvisionError;
 use tokio::process::Command;
 
-use super::daemon::{Authority, daemon};
 use super::farm::{Farm, RESULT, Running, ends_with};
 use crate::router::memory::Step;
+use bko_testkit::daemon::{Authority, daemon};
 
 pub(super) fn has(printed: &str, parts: &[&str]) {
     for part in parts {
@@ -271,8 +271,8 @@ async fn one_call_may_be_bounded_and_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BuildKit; run make test"]
-async fn a_build_may_be_asked_for_once_its_daemon_is_warm() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_a_build_may_be_asked_for_once_its_daemon_is_warm() {
     let farm = Farm::asleep().await;
     let mut command = farm.build(&[]);
     command.env("BUILDKIT_OPERATOR_WAIT_WARM", "1");
@@ -301,7 +301,7 @@ async fn of_another_version(key: &'static str, farm: &Farm) -> std::net::SocketA
             let mut head = vec![0; 4096];
             let length = stream.read(&mut head).await.unwrap();
             let answer = if head[..length].starts_with(b"POST /route ") {
-                let endpoint = format!("tcp://buildkitd-{key}.{}:{port}", super::daemon::DOMAIN);
+                let endpoint = format!("tcp://buildkitd-{key}.{}:{port}", bko_testkit::daemon::DOMAIN);
                 let body = format!(r#"{{"key":"{key}","buildId":"b1","endpoint":"{endpoint}"}}"#);
                 format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len())
             } else {

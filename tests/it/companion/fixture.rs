@@ -15,7 +15,7 @@ use tokio::process::{Child, Command};
 use crate::{until, within};
 
 pub(super) fn tool(name: &str) -> PathBuf {
-    let path = crate::build::daemon::tools().join(name);
+    let path = bko_testkit::daemon::tools().join(name);
     assert!(path.exists(), "{} is missing: run `make tools`", path.display());
     path
 }

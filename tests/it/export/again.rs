@@ -69,7 +69,8 @@ fn the_profile_the_values_and_the_format_are_remembered() {
 }
 
 #[test]
-fn flags_replace_and_forget_what_is_remembered() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_flags_replace_and_forget_what_is_remembered() {
     let dir = tempfile::tempdir().unwrap();
     let values = "--set=gateway.domains=builds.example.com --set=server.replicas=5";
     export(0, dir.path(), &format!("--image={IMAGE} --format=flux --path=a/b {values}"));
@@ -99,7 +100,8 @@ fn dropping_a_family_needs_consent_in_every_format() {
 }
 
 #[test]
-fn a_recipe_that_is_old_damaged_or_missing_is_not_guessed_at() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_a_recipe_that_is_old_damaged_or_missing_is_not_guessed_at() {
     let dir = tempfile::tempdir().unwrap();
     let image = format!("--image={IMAGE}");
     export(0, dir.path(), &format!("{image} --format=kustomize --profile=ha"));

@@ -75,7 +75,8 @@ fn other_files_are_kept_unless_they_are_in_the_way() {
 }
 
 #[test]
-fn the_default_path_is_the_root_with_a_warning_in_a_subfolder() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_the_default_path_is_the_root_with_a_warning_in_a_subfolder() {
     let repository = tempfile::tempdir().unwrap();
     write(repository.path(), ".git/HEAD", "ref: refs/heads/main\n");
     for (folder, source, warns) in [
@@ -91,7 +92,8 @@ fn the_default_path_is_the_root_with_a_warning_in_a_subfolder() {
 }
 
 #[test]
-fn a_change_of_an_immutable_field_needs_consent() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_a_change_of_an_immutable_field_needs_consent() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
     run(0, dir, &["--profile=apps", "--set=console.enabled=true"]);
@@ -168,7 +170,8 @@ fn an_own_component_is_exported_intact_and_without_its_secrets() {
 }
 
 #[test]
-fn a_patch_of_its_pod_gives_the_first_step_a_new_job() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_a_patch_of_its_pod_gives_the_first_step_a_new_job() {
     let folder = tempfile::tempdir().unwrap();
     let patch = "[{op: add, path: /spec/template/spec/hostname, value: first}]";
     let patches = format!("patches: [{{target: {{kind: Job}}, patch: '{patch}'}}]");

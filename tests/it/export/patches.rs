@@ -110,8 +110,8 @@ fn by_identity(objects: Vec<Value>) -> BTreeMap<String, Value> {
 }
 
 #[test]
-#[ignore = "needs kubectl; run make test"]
-fn patches_and_labels_give_the_objects_that_kustomize_gives() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_patches_and_labels_give_the_objects_that_kustomize_gives() {
     let (dir, overlay) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let exported = |more: &str| {
         let mut all = objects_with(dir.path(), more, &["--set=certs.mode=cert-manager"]);

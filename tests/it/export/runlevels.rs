@@ -13,7 +13,8 @@ fn exported_with(runlevels: &str, set: &str, component: &str) -> (usize, String)
 }
 
 #[test]
-fn network_policies_stay_until_their_value_switches_them_off() {
+#[ignore = "make test-full PART=variants"]
+fn in_variants_network_policies_stay_until_their_value_switches_them_off() {
     let without = "{rc1: [certificates, auth, rbac]}";
     let (count, said) = exported_with(without, "networkPolicy.enabled=true", "rc1-network-policies");
     assert_eq!(count, 4);

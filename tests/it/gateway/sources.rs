@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::farm::{DAEMON, Farm, RawDaemon, config, ruled, within};
 use super::hellos;
-use crate::build::daemon::Authority;
 use crate::router::memory::Memory;
 use crate::router::tokens;
+use bko_testkit::daemon::Authority;
 
 const NAME: &str = "api.builds.example.org";
 

@@ -211,8 +211,8 @@ async fn a_damaged_bundle_is_refused_before_a_cluster_or_a_registry_is_asked() {
 }
 
 #[tokio::test]
-#[ignore = "needs docker-registry; run make test"]
-async fn an_interrupted_download_and_an_interrupted_push_continue() {
+#[ignore = "make test-full PART=variants"]
+async fn in_variants_an_interrupted_download_and_an_interrupted_push_continue() {
     let outside = Outside::start().await;
     outside.create("whole.tar", 0);
     let layer = outside.base.1.digest.hex().to_owned();

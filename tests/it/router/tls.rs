@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::memory::Memory;
 use super::tokens;
-use crate::build::daemon::Authority;
+use bko_testkit::daemon::Authority;
 
 /// The routing API behind its own certificate, as the server has it.
 async fn listener(authority: &Authority, folder: &std::path::Path) -> (SocketAddr, CancellationToken) {

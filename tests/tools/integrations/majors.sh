@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # install.sh sets $bin and $folder
-# Read by install.sh: the versions of PostgreSQL, Valkey and Redis that the other tiers replace, and skopeo.
+# Read by install.sh: the versions of PostgreSQL, Valkey and Redis that the other tests replace, and skopeo.
 # The images are in $bin/majors, under the names that an installation has by default.
 
 packages() { printf '%s\n' 'skopeo skopeo' 'redis-tools redis-check-rdb'; }

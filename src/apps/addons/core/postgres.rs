@@ -27,6 +27,7 @@ pub use self::builtin::Certificate;
 use self::credentials::Credentials;
 pub use self::credentials::{OWNER, PORT};
 pub use self::external::{check_ca, check_url};
+pub use self::replication::SCRIPT as REPLICATION_SCRIPT;
 pub use self::spec::{DEFAULT_STORAGE, DEFAULT_VERSION, Provider, check, newest_version};
 use crate::names;
 use crate::pass::{Pass, Plan, State};

@@ -29,9 +29,11 @@ use crate::ops::exec::Channels;
 /// The hint for an import whose end is not known.
 pub(crate) const ALL_OR_NOTHING: &str =
     "the database has either all of the dump or none of it; check which, and try again if needed";
-const HEARTBEAT: &str = include_str!("import/heartbeat.sh");
+/// The script that runs another one, and prints a line at intervals while it does.
+pub const HEARTBEAT: &str = include_str!("import/heartbeat.sh");
 const LOAD: &str = include_str!("import/import.sh");
-const LOAD_MARIADB: &str = include_str!("import/mariadb.sh");
+/// The script that loads a dump into MariaDB.
+pub const LOAD_MARIADB: &str = include_str!("import/mariadb.sh");
 const CHUNK: usize = 64 << 10;
 /// Bytes between two reports of progress.
 const STRIDE: u64 = 64 << 20;

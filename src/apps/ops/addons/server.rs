@@ -16,7 +16,8 @@ use crate::ops::one_off::in_shell;
 
 /// CloudNativePG lets only its superuser in without a password. What that made would not belong to the app.
 const AS_OWNER: &str = "export PGDATABASE=app PGOPTIONS='-c role=app'; ";
-const EXPORT_MARIADB: &str = include_str!("export_mariadb.sh");
+/// The script that writes a dump of MariaDB.
+pub const EXPORT_MARIADB: &str = include_str!("export_mariadb.sh");
 
 /// The container of a server that runs.
 pub struct Server {

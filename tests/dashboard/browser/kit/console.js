@@ -1,4 +1,4 @@
-// A console on a real API server, with its people and apps. `tests/api/dashboard.rs` answers what is asked here.
+// A console on a real API server, with its people and apps. `tests/cluster/api/dashboard.rs` answers what is asked here.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

@@ -14,8 +14,6 @@ const WIDE = { width: 1280, height: 800 };
 const [NARROW, PHONE] = [{ width: 320, height: 640 }, { width: 375, height: 667 }];
 /** In bytes, as they are sent. */
 const FIRST_LOAD = 60_000;
-/** How many pages are checked in the dark theme when a story only samples it. */
-const DARK_SAMPLE = 10;
 
 /** The paths of the pages that were checked. */
 export const checked = new Set();
@@ -193,8 +191,7 @@ export class Visitor {
     await this.#look("light", WIDE, {});
     // Only these rules can depend on the theme or the width.
     const runOnly = ["color-contrast", "link-in-text-block", "scrollable-region-focusable"];
-    if (given.samplesDarkTheme && checked.size >= DARK_SAMPLE) await this.#show("light", NARROW);
-    else await this.#look("dark", NARROW, { runOnly });
+    await this.#look("dark", NARROW, { runOnly });
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) this.#fault("it scrolls sideways");
     if (process.env.BKO_SCREENSHOTS) {
       for (const theme of ["light", "dark"]) for (const size of [WIDE, PHONE]) await this.#save(theme, size);

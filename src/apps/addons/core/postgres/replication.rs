@@ -17,7 +17,7 @@ use crate::server::{LiveServer, kept_password};
 use crate::size::{MI, Wanted};
 
 /// The script that sets up replication before the server starts.
-pub(super) const SCRIPT: &str = include_str!("replication.sh");
+pub const SCRIPT: &str = include_str!("replication.sh");
 /// The script that removes our replication slots. Without backups of the log they would fill the disk.
 const DROP_SLOTS: &str = "rm -rf \"$PGDATA\"/pg_replslot/bko_log_*\n";
 

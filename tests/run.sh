@@ -51,14 +51,17 @@ quick)
     side_by_side first second
     ;;
 ci)
-    # The first lane often waits, and the second mostly computes.
-    first() { lane node; lane cluster; }
+    # The node's probes and leases fail if it gets too little of two cores, so only short tests run beside it.
+    first() { lane node; }
+    second() { lane portable; }
+    side_by_side first second
+    # The first lane often waits, most of all at its end, and the second ends with the tests that only compute.
+    first() { lane cluster; }
     second() {
-        lane portable
-        lane simulation
         lane tools --run-ignored only --filterset "$in_no_part"
         lane servers
         lane host
+        lane simulation
     }
     side_by_side first second
     ;;

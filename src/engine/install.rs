@@ -160,7 +160,7 @@ async fn locked<T>(
     namespace: &str,
     run: impl Future<Output = Result<T, InstallError>>,
 ) -> Result<T, InstallError> {
-    let lock = lock::take(cluster, namespace, failpoint::identity()).await.map_err(InstallError::Lock)?;
+    let lock = lock::take(cluster, namespace, &failpoint::identity()).await.map_err(InstallError::Lock)?;
     let result = tokio::select! {
         result = run => result,
         () = lock.lost() => return Err(InstallError::Lock(LockError::Lost)),

@@ -52,6 +52,7 @@ pub use bko_farm_route as route;
 #[cfg(target_os = "linux")]
 pub use bko_gateway as gateway;
 pub use cli::FARM;
+// Tests import these from here, so that they name no file of the controller.
 #[cfg(target_os = "linux")]
 pub use controller::{
     Controller, Pollers,

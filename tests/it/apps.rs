@@ -73,7 +73,7 @@ fn the_controller_has_the_rights_that_it_asks_for_and_nobody_reads_all_secrets_o
     let own: Vec<_> =
         list(&body(&rendered, "Role bko-apps/bko-apps")["rules"]).map(|rule| &rule["resources"]).collect();
     assert_eq!(own, [&json!(["leases"])]);
-    // The one right to pods is limited to projects by an admission policy, which the tier `apps` tries.
+    // The one right to pods is limited to projects by an admission policy, which the program `cluster` tries.
     const LIMITED: &str = "bko-apps-affinity";
     let limited = |kind: &str| body(&rendered, &format!("{kind} {LIMITED}"));
     assert_eq!(

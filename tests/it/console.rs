@@ -182,7 +182,7 @@ fn self_service_is_off_until_values_name_its_creators() {
 #[test]
 fn no_cluster_role_names_secrets_in_any_rendering() {
     let mut seen = BTreeSet::new();
-    for profile in crate::sample(PLATFORM.bundle().unwrap().profiles.keys()) {
+    for profile in PLATFORM.bundle().unwrap().profiles.keys() {
         for set in [&[][..], &[ON, "delivery.enabled=true", "delivery.cells=[{name: c0, namespace: dk-c0}]"]] {
             let rendered = embedded(profile, set).unwrap();
             for object in &rendered.objects {

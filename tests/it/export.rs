@@ -216,7 +216,7 @@ fn secrets_are_left_out_and_named() {
 
 #[test]
 fn no_form_holds_a_secret() {
-    for form in crate::sample(FORMS) {
+    for form in FORMS {
         let files = exported(form);
         assert!(objects(&files, |_| true).iter().all(|object| object["kind"] != "Secret"));
         for (name, text) in &files {

@@ -263,7 +263,7 @@ async fn a_lock_that_outlasts_the_deadline_is_named_with_its_holder_and_end() {
             CancellationToken::new(),
             Arc::new(|_| {}),
         );
-        let error = lock::take(&cluster, "farm", "me".into()).await.unwrap_err();
+        let error = lock::take(&cluster, "farm", "me").await.unwrap_err();
         // On a busy machine the deadline may come before the lease is read.
         if !matches!(error, LockError::Deadline { until: None, .. }) || began.elapsed() > LONG {
             break error;

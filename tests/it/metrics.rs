@@ -9,11 +9,11 @@ use bko_farm::companion::metrics::{Counters, Present};
 use bko_farm::companion::prune::{Reason, Volume};
 use bko_farm::companion::upkeep::Sample;
 use bko_farm::companion::watch::Watch;
-use bko_farm::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
 use bko_farm::gateway::metrics::{CloseLabels, Metrics, OverLimitLabels, RefusalLabels, ReloadLabels, WakeLabels};
 use bko_farm::gateway::wake::WakeOutcome;
 use bko_farm::gateway::{Close, Full, RefusalReason};
 use bko_farm::route::{self, issuers};
+use bko_farm::{ControllerMetrics, DaemonMetrics};
 use bko_farm_core::observation::{Build, DaemonObservation, Link};
 use prometheus_client::registry::Registry;
 

@@ -27,7 +27,7 @@ fn warnings(request: &Request) -> Vec<String> {
     resolve(request).unwrap().warnings().iter().map(ToString::to_string).collect()
 }
 
-/// The tier `cluster` compares more of Helm's spellings with Helm itself.
+/// The program `cluster` compares more of Helm's spellings with Helm itself.
 #[test]
 fn set_takes_the_spellings_of_helm_and_keeps_its_own() {
     let annotation = |text: &str| json!({"server.podAnnotations": {"a": text}});

@@ -94,7 +94,7 @@ fn one_after_the_other() -> Vec<Test<Node>> {
         test!(own_component::life::metrics_server_is_installed_upgraded_rolled_back_restored_and_removed)
             .only_in(Part::Integrations)
             .limit(LONG),
-        test!(own_component::flux::flux_gives_the_same_objects_as_init).only_in(Part::Integrations).limit(LONG),
+        test!(own_component::flux::flux_gives_the_same_objects_as_init).alone().only_in(Part::Integrations).limit(LONG),
     ]
 }
 

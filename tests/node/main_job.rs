@@ -51,7 +51,7 @@ async fn story(world: &World) -> Result<()> {
     archive.and(verified)
 }
 
-/// The steps that need no build. The story `verify::` of `apps_node` has all.
+/// The steps that need no build. The story `apps_alone::verify` has all.
 async fn verify(world: &World) -> Result<()> {
     let dns = world.internet.dns.address();
     let script =

@@ -20,8 +20,7 @@ use std::process::ExitCode;
 use bko_simulation::{entropy, seeds};
 use libtest_mimic::Arguments;
 
-/// A history is mostly JSON that is made and dropped. Unoptimised, this allocator takes a tenth of the time itself.
-#[cfg(not(debug_assertions))]
+/// A history is mostly JSON that is made and dropped.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

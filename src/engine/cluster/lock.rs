@@ -65,7 +65,6 @@ pub enum LockError {
 #[derive(Debug)]
 pub struct Lock {
     leases: Api<Lease>,
-    holder: String,
     stop: CancellationToken,
     lost: CancellationToken,
     renewal: JoinHandle<Option<Lease>>,
@@ -76,12 +75,11 @@ pub struct Lock {
 ///
 /// # Errors
 /// When another installer is at work, or when the request fails.
-pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<Lock, LockError> {
+pub async fn take(cluster: &Cluster, namespace: &str, holder: &str) -> Result<Lock, LockError> {
     let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), namespace);
     let failed = |source| LockError::Request { what: "take", namespace: namespace.into(), source: Box::new(source) };
     let lease = loop {
-        match in_time(cluster, leases.create(&PostParams::default(), &new_lease(&holder, cluster.lock_duration)))
-            .await?
+        match in_time(cluster, leases.create(&PostParams::default(), &new_lease(holder, cluster.lock_duration))).await?
         {
             Ok(lease) => break lease,
             Err(kube::Error::Api(status)) if status.code == 409 => {}
@@ -89,7 +87,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
         }
         let Some(stale) = wait_for_expiry(cluster, &leases, namespace).await? else { continue };
         let mut ours = stale;
-        ours.spec = new_lease(&holder, cluster.lock_duration).spec;
+        ours.spec = new_lease(holder, cluster.lock_duration).spec;
         match in_time(cluster, leases.replace(NAME, &PostParams::default(), &ours)).await? {
             Ok(lease) => break lease,
             // Another installer was faster: read the holder again.
@@ -99,7 +97,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
     };
     let (stop, lost) = (CancellationToken::new(), CancellationToken::new());
     let renewal = tokio::spawn(renew(leases.clone(), lease, cluster.lock_duration, stop.clone(), lost.clone()));
-    Ok(Lock { leases, holder, stop, lost, renewal })
+    Ok(Lock { leases, stop, lost, renewal })
 }
 
 /// Bounds a request for the lock by the run's deadline.
@@ -118,7 +116,6 @@ impl Lock {
     pub async fn release(self) {
         self.stop.cancel();
         let Ok(Some(lease)) = self.renewal.await else { return };
-        debug_assert!(is_held_by(&lease, &self.holder));
         let preconditions =
             Preconditions { uid: lease.metadata.uid, resource_version: lease.metadata.resource_version };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
@@ -215,10 +212,6 @@ fn late(lease: Option<&Lease>, expiry: tokio::time::Instant) -> LockError {
 
 fn holder(lease: &Lease) -> String {
     lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone()).unwrap_or_else(|| "unknown".into())
-}
-
-fn is_held_by(lease: &Lease, holder: &str) -> bool {
-    lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()) == Some(holder)
 }
 
 fn is_same_holder(a: &Lease, b: &Lease) -> bool {

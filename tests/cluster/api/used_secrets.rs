@@ -3,6 +3,7 @@
 //! What tests choose begins with `canary-`. What the product makes is given to `keep`. Tests run in the order
 //! of their names, and the name of this module makes its test the last of the console's.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
@@ -31,12 +32,14 @@ async fn no_secret_is_in_an_answer_a_log_an_event_or_the_database(cluster: Arc<C
     secrets.push("canary".into());
     // As a Secret and a dump would have them.
     let forms = secrets.iter().flat_map(|secret| [secret.clone(), BASE64_STANDARD.encode(secret), hex::encode(secret)]);
-    let (forms, mut leaks) = (Vec::from_iter(forms), Vec::new());
+    let any = regex::Regex::new(&Vec::from_iter(forms.map(|form| regex::escape(&form))).join("|"))?;
+    let mut leaks = Vec::new();
     let places = places(console).await?;
     for (place, content) in &places {
-        let found = forms.iter().filter(|form| content.contains(*form));
-        let lines = found.filter_map(|form| Some((form, content.lines().find(|line| line.contains(form))?)));
-        leaks.extend(lines.map(|(form, line)| format!("{place} holds {form}: {line:.1000}")));
+        for form in BTreeSet::from_iter(any.find_iter(content).map(|found| found.as_str())) {
+            let line = content.lines().find(|line| line.contains(form)).unwrap_or_default();
+            leaks.push(format!("{place} holds {form}: {line:.1000}"));
+        }
     }
     ensure!(leaks.is_empty(), "{}", leaks.join("\n"));
     for (place, part) in [("answers.log", "HIDDEN"), ("console-secrets.log", "audit"), ("secrets", "changeConfigVars")]

@@ -12,7 +12,7 @@ use bko_apps_core::api::AppSpec;
 use bko_apps_core::{image, procfile, project, settings_file};
 use bko_testkit::executable::executable;
 use bko_testkit::garage::Garage;
-use bko_testkit::{Cluster, Part, ROOT, Test, process, test};
+use bko_testkit::{Cluster, ROOT, Test, process, test};
 use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
 
@@ -25,7 +25,7 @@ const EXAMPLES: &str = "tests/apps/imports";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(each_import_writes_its_expected_file),
-        test!(each_import_deploys).variant().also_in(Part::Variants).serial().limit(Duration::from_secs(300)),
+        test!(each_import_deploys).variant().serial().limit(Duration::from_secs(300)),
         test!(a_deploy_makes_an_app_only_if_an_imported_file_asks),
         test!(templates::each_template_of_a_folder_is_accepted).variant().serial().limit(templates::time_limit()),
     ]
@@ -77,7 +77,7 @@ impl<'a> Checkout<'a> {
 }
 
 /// Runs it for one in `step` of the examples, and reports all failures.
-async fn for_each_example(step: usize, check: impl AsyncFn(&str) -> Result<()>) -> Result<()> {
+async fn for_each_example(check: impl AsyncFn(&str) -> Result<()>) -> Result<()> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(EXAMPLES)? {
         let entry = entry?;
@@ -85,7 +85,6 @@ async fn for_each_example(step: usize, check: impl AsyncFn(&str) -> Result<()>) 
     }
     ensure!(names.len() >= 15, "want three of each format: {names:?}");
     names.sort();
-    let names = Vec::from_iter(names.into_iter().step_by(step));
     let mut checks = Vec::new();
     for name in &names {
         checks.push(check(name));
@@ -100,7 +99,7 @@ async fn for_each_example(step: usize, check: impl AsyncFn(&str) -> Result<()>) 
 /// To renew an example: `bko-install app init >expected.txt && mv shpyrd.yaml expected.yaml` in its folder, with
 /// `--service` if it has that file.
 async fn each_import_writes_its_expected_file(cluster: Arc<Cluster>) -> Result<()> {
-    for_each_example(1, async |example| {
+    for_each_example(async |example| {
         let checkout = Checkout::of(&cluster, example).await?;
         let (said, written) = (checkout.app(&checkout.init()).await?, checkout.text("shpyrd.yaml"));
         ensure!(written == checkout.text("expected.yaml"), "it writes:\n{written}");
@@ -114,9 +113,7 @@ async fn each_import_deploys(cluster: Arc<Cluster>) -> Result<()> {
     let (platform, garage) = (Platform::shared(&cluster).await?, Garage::start()?);
     platform.publish_config().await?;
     serve_from(platform, Some(&garage)).await?;
-    // Each format has at least three examples, so every third example covers all formats.
-    let step = if Part::chosen().is_some() { 1 } else { 3 };
-    let outcome = for_each_example(step, async |example| Box::pin(deploy(&cluster, example)).await).await;
+    let outcome = for_each_example(async |example| Box::pin(deploy(&cluster, example)).await).await;
     serve_from(platform, None).await?;
     outcome
 }

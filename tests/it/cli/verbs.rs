@@ -60,7 +60,7 @@ fn every_verb_keeps_the_rules() {
         assert!(all.iter().any(|(path, _)| path == name), "there is no verb {name}");
     }
     let mut suggested = std::collections::BTreeMap::new();
-    for (path, verb) in crate::sample(all) {
+    for (path, verb) in all {
         takes_json(path, verb);
         let examples = examples(verb);
         assert!(!examples.is_empty() || !MOST_USED.contains(&path), "{path} has no example");

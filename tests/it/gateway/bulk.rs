@@ -12,17 +12,17 @@ use super::farm::{DAEMON, Farm, RawDaemon, config, narrow, noise, prove, proven_
 
 /// Set while the kernel is made to refuse pipes or splices.
 pub(super) const NO_PIPES: &str = "CHILD_HAS_NO_PIPES";
+/// The modules whose tests use sockets. Only the first has bulk.
+const MODULES: [&str; 5] = ["relay", "routing", "limits", "wake", "proxy"];
 
 /// Runs the gateway's tests on sockets again, while strace lets a system call fail.
-fn again_with(call: &str, error: &str) {
+fn again_with(call: &str, error: &str, modules: &[&str]) {
     let log = tempfile::NamedTempFile::new().unwrap();
     let mut strace = Command::new("strace");
     strace.args(["--follow-forks", "--seccomp-bpf", "--quiet=all", "--output"]).arg(log.path());
     strace.args([format!("--trace={call}"), format!("--inject={call}:error={error}")]);
     strace.arg(std::env::current_exe().unwrap()).env(NO_PIPES, "1").arg("--test-threads=2");
-    // Only the first module has bulk.
-    let modules = ["relay", "routing", "limits", "wake", "proxy"];
-    strace.args(modules.iter().take(repetitions(modules.len())).map(|module| format!("gateway::{module}::")));
+    strace.args(modules.iter().map(|module| format!("gateway::{module}::")));
     let output = strace.output().expect("strace; run `make tools`");
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
@@ -33,13 +33,13 @@ fn again_with(call: &str, error: &str) {
 #[test]
 #[ignore = "make test-full PART=variants"]
 fn in_variants_every_case_holds_where_no_pipe_can_be_made() {
-    again_with("pipe2", "EMFILE");
+    again_with("pipe2", "EMFILE", &MODULES);
 }
 
 #[test]
 #[ignore = "needs strace; run make test"]
 fn every_case_holds_where_splice_is_forbidden() {
-    again_with("splice", "EPERM");
+    again_with("splice", "EPERM", &MODULES[..repetitions(MODULES.len())]);
 }
 
 /// Sends `bytes` from the daemon, and checks that they arrive.

@@ -18,7 +18,7 @@ pub(super) const GRACE: Duration = HOUR.saturating_mul(7 * 24);
 /// Distribution's storage. Digests are in hex.
 #[derive(Debug, Default)]
 pub struct Images {
-    /// Those of projects, and all others.
+    /// Every repository, whether or not it belongs to a project.
     pub repositories: Vec<Repository>,
     /// What each manifest names: an index its children, an image its configuration and layers.
     pub references: BTreeMap<String, Vec<String>>,

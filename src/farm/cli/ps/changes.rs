@@ -44,8 +44,7 @@ impl Changes {
     pub(crate) fn documents(&mut self, projects: Vec<Summary>) -> serde_json::Result<Vec<String>> {
         let mut lines = Vec::new();
         let next: BTreeMap<_, _> = projects.into_iter().map(|project| (project.key.clone(), project)).collect();
-        for (key, project) in next.iter().filter(|(key, project)| self.seen.get(*key) != Some(project)) {
-            debug_assert_eq!(*key, project.key);
+        for project in next.values().filter(|project| self.seen.get(&project.key) != Some(project)) {
             lines.push(serde_json::to_string(project)?);
         }
         for key in self.seen.keys().filter(|key| !next.contains_key(*key)) {

@@ -56,7 +56,7 @@ fn a_lost_race_is_repeated_unless_it_was_about_the_same_package() {
 fn in_variants_promotions_at_once_all_land() {
     let tree = Tree::new("");
     tree.serve("crowded");
-    tree.race("bare", bko_testkit::repetitions(20).max(4));
+    tree.race("bare", 20);
 }
 
 #[test]

@@ -65,5 +65,5 @@ fn a_protected_branch_takes_a_promotion_by_one_pull_request() {
 #[test]
 #[ignore = "make test-full PART=variants"]
 fn in_variants_promotions_at_once_all_land() {
-    hosted("crowded").race("gitea", bko_testkit::repetitions(20).max(4));
+    hosted("crowded").race("gitea", 20);
 }

@@ -60,6 +60,8 @@ impl Renderer {
     pub fn new(values: &Values) -> Self {
         let mut environment = Environment::new();
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
+        // Only then does an error name the value that is undefined.
+        environment.set_debug(true);
         environment.set_formatter(write_value);
         environment.add_filter("seconds", seconds);
         environment.add_filter("bytes", bytes);

@@ -52,9 +52,9 @@ quick)
     ;;
 ci)
     # The node's probes and leases fail if it gets too little of two cores, so only short tests run beside it.
-    first() { lane node; }
-    second() { lane portable; }
-    side_by_side first second
+    node() { lane node; }
+    portable() { lane portable; }
+    side_by_side node portable
     # The first lane often waits, most of all at its end, and the second ends with the tests that only compute.
     first() { lane cluster; }
     second() {

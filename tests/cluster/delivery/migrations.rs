@@ -42,6 +42,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(objects::bad_input_is_one_condition).variant(),
         named!(objects::two_stores_share_one_order_and_keep_their_logins).variant().guard(),
         named!(objects::a_restore_is_told_and_a_lost_ledger_runs_nothing).variant(),
+        named!(objects::the_last_source_of_a_variable_wins),
         named!(objects::no_secret_is_told).guard(),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(packages::no_undo_runs_whoever_published_it),

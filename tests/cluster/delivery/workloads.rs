@@ -20,7 +20,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(runs::a_refused_job_replaces_no_run).variant(),
         named!(runs::a_revision_runs_once_however_its_job_goes),
         named!(runs::a_new_spec_acts_in_every_phase).variant(),
-        named!(runs::a_rotated_store_serves_the_next_run).variant().guard(),
+        named!(runs::a_rotated_store_serves_the_next_run).guard(),
         named!(runs::a_package_moves_between_cells_and_leaves_nothing).variant(),
         named!(runs::the_finalizer_outlives_neither_the_rights_nor_the_cell).variant(),
         named!(schedules::suspend_acts_although_the_rest_is_refused).variant(),

@@ -30,13 +30,26 @@ pub(crate) async fn every_git_deploys(node: Arc<Node>) -> Result<()> {
     .await
 }
 
-/// The first push alone, with the system's Git. Drops `pulling` when the node has its image.
+/// The first push alone, with the system's Git, and a promotion of its image. Drops `pulling` when the node has both.
 pub(crate) async fn a_new_app_answers(world: &World, pulling: Arc<DropGuard>) -> Result<()> {
     let token = token(&log_in(world, PUSHER, "").await?).await?;
     let app = Project { world, name: "pushed" };
     app.stage("git push of a new app", Pusher { app, git: "git", token: &token }.first_push()).await?;
+    let copy = Project { world, name: "promoted" };
+    copy.stage("a promotion brings the built image", async {
+        world.sh("", "bko-install app create promoted; bko-install app promote --from pushed -a promoted").await?;
+        shows(copy, "the first page").await
+    })
+    .await?;
     drop(pulling);
-    as_admin(world, "bko-install app destroy -a pushed --confirm pushed --delete-data").await.map(drop)
+    let destroy = "for app in pushed promoted; do bko-install app destroy -a $app --confirm $app --delete-data; done";
+    as_admin(world, destroy).await.map(drop)
+}
+
+async fn shows(app: Project<'_>, page: &str) -> Result<()> {
+    let client = app.world.internet.visitor()?.build()?;
+    let look = async || mentions(&client.get(app.url("/")).send().await?.text().await?, &[page]);
+    eventually("the page", look).await
 }
 
 #[derive(Clone, Copy)]
@@ -82,9 +95,7 @@ impl Pusher<'_> {
         let spec = world.object(name, &format!("releases/{name}-v{release}")).await?["spec"].take();
         let head = self.sh(0, "git rev-parse HEAD").await?;
         ensure!(spec["revision"] == head.trim() && spec["actor"] == format!("{PUSHER}@example.org"), "{spec}");
-        let client = world.internet.visitor()?.build()?;
-        let look = async || mentions(&client.get(self.app.url("/")).send().await?.text().await?, &[page]);
-        eventually("the page", look).await
+        shows(self.app, page).await
     }
 
     async fn first_push(self) -> Result<()> {

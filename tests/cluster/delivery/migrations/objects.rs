@@ -122,6 +122,20 @@ pub(super) async fn a_restore_is_told_and_a_lost_ledger_runs_nothing(cluster: Ar
     Ok(())
 }
 
+pub(super) async fn the_last_source_of_a_variable_wins(cluster: Arc<Cluster>) -> Result<()> {
+    let site = Site::shared(&cluster, "msources").await?;
+    site.secret("of-store", json!({"A": "store", "B": "store", "C": "store"})).await?;
+    site.secret("first", json!({"B": "first", "C": "first"})).await?;
+    site.secret("second", json!({"C": "second"})).await?;
+    let from = |name| json!({"secretRef": {"name": name}});
+    site.patch("Store", "warehouse", json!({"spec": {"migrations": {"envFrom": [from("of-store")]}}})).await?;
+    let sql = "CREATE TABLE bound AS SELECT '${A} ${B} ${C}' AS text";
+    site.add_with(POSTGRES, "a", json!({"sql": sql, "envFrom": [from("first"), from("second")]})).await?;
+    site.is(POSTGRES, "a", "Applied", "").await?;
+    assert_eq!(site.sql("table bound").await?, "store first second");
+    Ok(())
+}
+
 pub(super) async fn no_secret_is_told(cluster: Arc<Cluster>) -> Result<()> {
     let site = Site::shared(&cluster, "msecret").await?;
     site.secret("login", json!({"P": format!("old-{CANARY}")})).await?;

@@ -112,7 +112,12 @@ pub(super) async fn a_rotated_store_serves_the_next_run(cluster: Arc<Cluster>) -
     let next = tenant.has_run("a", &["Running", "Succeeded"]).await?;
     let job = tenant.get("Job", tenant.name, text(&next["id"])).await?.to_string();
     assert!(job.contains(text(&new["metadata"]["name"])) && !job.contains("canary"), "{job}");
-    tenant.has(2, "ReplicaSet", "b").await.map(drop)
+    tenant.has(2, "ReplicaSet", "b").await?;
+
+    // Nothing else wakes the package now.
+    tenant.linger().await?;
+    tenant.patch("Store", "warehouse", json!({"spec": {"connection": {"host": "moved"}}})).await?;
+    tenant.has(3, "ReplicaSet", "b").await.map(drop)
 }
 
 pub(super) async fn a_package_moves_between_cells_and_leaves_nothing(cluster: Arc<Cluster>) -> Result<()> {

@@ -42,6 +42,7 @@ fn after(days: i64) -> Timestamp {
 /// Renders with minijinja, as the bundle does, for the given gateway domains.
 fn parse(files: &[(String, String)], domains: &[&str]) -> Result<Vec<CertificateSpec>, certificate::CertificateError> {
     let mut env = minijinja::Environment::new();
+    env.set_debug(true);
     env.set_undefined_behavior(minijinja::UndefinedBehavior::Strict);
     let render = |template: &str, item: Option<&str>| {
         let context = minijinja::context! {

@@ -24,6 +24,8 @@ lane() { # PROFILE [OPTION...]
     local profile=$1 begun=$SECONDS status=0 as=()
     # As under a newcomer's `cargo test`, these get neither root nor tools.
     [ "$profile" != portable ] || as=(tests/unprivileged.sh)
+    # These have no deadline to miss.
+    [ "$profile" != simulation ] || as=(nice -n 19)
     flock --close "$BKO_RUN/$profile.nextest" "${as[@]}" "$nextest" nextest run --profile "$profile" \
         --binaries-metadata "$target/tests.json" --cargo-metadata "$target/workspace.json" \
         --tool-config-file "bko:$BKO_RUN/store.toml" \

@@ -41,7 +41,7 @@ help:
 	@echo 'make demo-host  show the build farm on this host, without Kubernetes'
 	@echo 'make test       unit tests, loopback, and the main job on a real node; FILTER=word chooses by name'
 	@echo 'make test PART=ci  the same with one case of each feature, as CI runs it'
-	@echo 'make test-full  that, and the long parts; PART= chooses from: $(PARTS)'
+	@echo 'make test-full  that, and the long parts; PART= chooses from: ci $(PARTS)'
 	@echo 'make screenshot  save the pages of a build and of an app as docs/dashboard.png and docs/app.png'
 	@echo 'make build      make the static executable $(BUILT)'
 	@echo 'make release    pack it with licences, man pages, completions and the SBOM into $(DIST); ARCH=arm64 cross-compiles'
@@ -97,7 +97,7 @@ tools-quick:
 programs:
 	@$(call TIMED,compiling) cargo test --locked --no-run $(PROGRAMS) 2> >(grep --line-buffered -v '^  Executable ' >&2)
 
-CHECK_PART = $(if $(filter-out ci $(PARTS),$(PART)),$(error no part is called $(filter-out ci $(PARTS),$(PART)); there are ci $(PARTS)))
+CHECK_PART = $(foreach name,$(filter-out quick ci $(PARTS),$(PART)),$(error no part is called $(name); there are quick ci $(PARTS)))
 test:
 	@$(CHECK_PART) $(MAKE) $(addprefix part-,$(or $(PART),quick))
 

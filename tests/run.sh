@@ -29,8 +29,8 @@ lane() { # PROFILE [OPTION...]
     flock --close "$BKO_RUN/$profile.nextest" "${as[@]}" "$nextest" nextest run --profile "$profile" \
         --binaries-metadata "$target/tests.json" --cargo-metadata "$target/workspace.json" \
         --tool-config-file "bko:$BKO_RUN/store.toml" \
-        --hide-progress-bar --no-input-handler --no-tests fail "${@:2}" -- "${words[@]}" >"$BKO_RUN/$profile.out" 2>&1 ||
-        status=$?
+        --hide-progress-bar --no-input-handler --no-tests fail ${words:+--status-level=pass} "${@:2}" \
+        -- "${words[@]}" >"$BKO_RUN/$profile.out" 2>&1 || status=$?
     flock "$BKO_RUN/$profile.server" true
     # This is nextest's code for "no test has such a name".
     [ "$status" != 4 ] || [ ${#words[@]} = 0 ] || return 0
@@ -89,6 +89,7 @@ if [ -e "$BKO_RUN/failed" ]; then
     exit 1
 fi
 if [ ! -e "$BKO_RUN/passed" ]; then
-    printf 'error: no test of "%s" has such a name\n\nhint: name its part with "make test-full PART=NAME"\n' "$part" >&2
+    printf 'error: no test of the part "%s" has "%s" in its name\n\n' "$part" "${words[*]}" >&2
+    echo 'hint: check the spelling, or add PART=ci or another part that "make help" lists' >&2
     exit 1
 fi

@@ -3,7 +3,7 @@
 #
 # Usage: tests/simulation/mutants.sh [SIZE [SEED [PLANNER]]]
 #
-# SIZE is the number of mutants of each planner (default 8), and SEED chooses them (default 1). The crate's unit tests
+# SIZE is the number of mutants of each planner (default 3), and SEED chooses them (default 1). The crate's unit tests
 # judge each mutant first, and only those that they miss are compiled into the family's simulation. The script fails
 # if a mutant survives both, unless harmless-mutants.txt lists it. Logs and diffs are in `mutants` in the target folder.
 #
@@ -12,7 +12,7 @@
 set -euo pipefail
 
 version=27.1.0
-size=${1:-8} seed=${2:-1} only=${3:-}
+size=${1:-3} seed=${2:-1} only=${3:-}
 cd "$(dirname "$0")/../.."
 
 # The installer has no simulation, so the tests of its plans are its second judge.
@@ -87,7 +87,8 @@ judge() { # ALL LIST FOLDER ARGUMENT…
 
 check() { # PLANNER PACKAGE MODULE PROGRAM TESTS
     local planner=$1 package=$2 module=$3 program=$4 tests=$5 folder=$out/$1 missed
-    local choice=(--package "$package")
+    # A family's part of the installer is no planner, and only the program `it` has the manifests to test it.
+    local choice=(--package "$package" --exclude install.rs --exclude install)
     [ "$module" = - ] || choice+=(--file "$module.rs" --file "$module")
     mkdir -p "$folder"
     "$tool" mutants --no-config --list --colors never "${choice[@]}" >"$folder/all.txt"

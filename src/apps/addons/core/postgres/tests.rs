@@ -258,7 +258,7 @@ fn a_database_that_is_restored_under_a_new_name_is_dumped_at_once() {
     for (from, is_dumped) in [("old", true), ("db", false)] {
         let mut world = World::running(json!({"recovery": {"from": from}}), true);
         world.end("dump-", 0, &json!(Report { name: "a".into(), ..Report::default() }).to_string());
-        world.says("Restored", "Restored", "");
+        world.says("Restored", "Restored", &format!("restored from the backup a of {from:?}: "));
         assert_eq!(world.job("dump-").is_some_and(|job| names(&job)[0] == "take"), is_dumped, "{from}");
     }
 }

@@ -250,6 +250,20 @@ fn no_pod_starts_early_beside_a_server_from_before_an_upgrade() {
 }
 
 #[test]
+fn a_process_that_only_the_new_release_has_is_checked() {
+    let mut world = World::migrating();
+    world.rehearsal.spec.candidate.processes.insert("worker".into(), Default::default());
+    world.end("r3-command", 0);
+    world.findings = Some(json!({"millis": 1234}));
+    world.run("r3-new-web", true);
+    world.run("r3-live-web", true);
+    world.end("r3-new-worker", 1);
+    world.wait(7);
+    let failed = world.status().report.checks.into_iter().filter(|check| !check.passed);
+    assert_eq!(Vec::from_iter(failed.map(|check| (check.live, check.process))), [(false, Some("worker".into()))]);
+}
+
+#[test]
 fn the_checks_wait_at_a_gate_during_the_comparison_if_the_command_has_succeeded() {
     let mut world = World::migrating();
     assert!(!has_job(&world, "r3-new-web"));

@@ -35,6 +35,14 @@ fn live(world: &World) -> (u32, Option<&str>, Option<Commit>) {
 }
 
 #[test]
+fn a_build_is_not_ready_before_it_has_succeeded() {
+    let mut world = World::new("edge", archive("a"));
+    world.settle();
+    let ready = &json!(world.observed.builds[0].status)["conditions"][0];
+    assert_eq!([&ready["type"], &ready["status"]], ["Ready", "False"]);
+}
+
+#[test]
 fn each_commit_of_a_branch_names_its_release_and_a_rollback_keeps_the_commit() {
     let source = json!({"git": {"url": "https://git.example/a/b.git"}});
     let mut world = World::new("edge", json!({"image": null, "source": source}));

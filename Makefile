@@ -181,7 +181,7 @@ fuzz:
 	@tests/fuzz/gateway/run.sh $(TARGET_DIR)/fuzz $(FUZZ_SECONDS)
 
 # Ruff finds the Python files by itself. These older ones do not pass; add no new one.
-RUFF_EXEMPT = benches/burst.py src/testkit/lineage.py tests/tools/chdb_front.py \
+RUFF_EXEMPT = benches/burst.py tests/kit/lineage.py tests/tools/chdb_front.py \
 	tests/servers/packages/forge/server.py tests/servers/packages/promotion/server.py
 RUFF_ARGS = --no-cache --config tests/released/ruff.toml --config 'src = ["tests/released"]' --config 'include = ["*.py"]' \
 	$(addprefix --exclude=,$(TARGET_DIR) node_modules $(RUFF_EXEMPT)) .
@@ -192,11 +192,11 @@ lint:
 	@tests/tools/install.sh lint
 	.ci/lint-shell
 	$(BKO_CACHE)/bin/actionlint .github/workflows/*.yaml examples/ci/github.yaml
-	perl -Mwarnings=FATAL,all -c src/verify/probe.pl
+	perl -Mwarnings=FATAL,all -c src/installer/verify/probe.pl
 	$(BKO_CACHE)/bin/ruff format $(RUFF_ARGS) --check
 	$(BKO_CACHE)/bin/ruff check $(RUFF_ARGS)
 	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released
-	$(NODE) $(NODE_MODULES)/.bin/eslint --config tests/dashboard/eslint.config.js --max-warnings 0 src/dashboard/assets tests/dashboard \
+	$(NODE) $(NODE_MODULES)/.bin/eslint --config tests/dashboard/eslint.config.js --max-warnings 0 src/console/dashboard/assets tests/dashboard \
 		.github/actions/*/*.mjs
 	$(NODE) $(NODE_MODULES)/.bin/tsc --noEmit --project tests/dashboard
 	$(NODE) $(NODE_MODULES)/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2022 --module nodenext \

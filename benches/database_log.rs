@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump::job::LogOrder;
+use bko_apps_data_core::dump::job::LogOrder;
 use bko_testkit::apps::wal_job::{LOG, Server};
 use bko_testkit::bench::report;
 use bko_testkit::bench::report::Table;

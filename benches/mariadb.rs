@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::Result;
-use bko_apps_addons_core::mariadb::DUMP_ARGUMENTS;
+use bko_apps_data_core::mariadb::DUMP_ARGUMENTS;
 use bko_testkit::apps::dump_job::{Job, Servers, sh};
 use bko_testkit::apps::mariadb_server::MariaDb;
 use bko_testkit::bench::report;

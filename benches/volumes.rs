@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use bko_apps_addons_core::restic::Kind;
+use bko_apps_data_core::restic::Kind;
 use bko_testkit::apps::restic_job::{Job, TRUSTED, shell};
 use bko_testkit::bench::peaks::Peaks;
 use bko_testkit::bench::report;

@@ -2,14 +2,12 @@
 //!
 //! This is the only place that lists the families. `docs/develop/architecture.md` has the map.
 
-mod backup;
 // A part of `build.rs`, whose tests Cargo does not run.
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "it reads the files of a repository")]
 mod commit;
 mod console;
-mod monitors;
-mod verify;
+mod installer;
 
 use bko_backup_cluster::Contributor;
 use bko_engine::cli::platform::{Extension, Platform};
@@ -20,9 +18,9 @@ pub const FAMILIES: &[Extension] = &[
     bko_delivery::DELIVERY,
     bko_apps::APPS,
     console::CONSOLE,
-    backup::BACKUP,
+    installer::backup_verbs::BACKUP,
     // That verb belongs to no family either, and has no components of its own.
-    Extension { cluster_verbs: Some(verify::VERBS), ..monitors::MONITORS },
+    Extension { cluster_verbs: Some(installer::verify::VERBS), ..installer::monitors::MONITORS },
 ];
 
 /// What each family gives the console, and what that shows of the installation as a whole.

@@ -26,7 +26,7 @@ no_node() { # REASON
     exec make demo-host
 }
 
-# Tries what src/testkit/sandbox.sh does, in namespaces that leave nothing behind.
+# Tries what tests/kit/sandbox.sh does, in namespaces that leave nothing behind.
 check_kernel() {
     local said overlay='mount -t tmpfs tmpfs /run && mkdir /run/upper /run/work &&
         mount -t overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work overlay /etc'

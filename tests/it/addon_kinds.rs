@@ -1,9 +1,9 @@
 //! What each kind of add-on needs beside its row of `DataKind`: a definition, rights, a folder and a port.
 
-use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::{kinds, project};
+use bko_apps_data_core::{dump, restic};
 
 use crate::apps::{apps, list};
 use crate::reference::is_current;

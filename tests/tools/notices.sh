@@ -40,5 +40,5 @@ echo
 echo 'Its dashboard contains files of these npm packages.'
 while read -r name version licence file; do
     printf '\n======== %s v%s\n%s\n\n' "$name" "$version" "$licence"
-    cat "src/dashboard/vendor/$file"
-done <src/dashboard/vendor/PACKAGES
+    cat "src/console/dashboard/vendor/$file"
+done <src/console/dashboard/vendor/PACKAGES

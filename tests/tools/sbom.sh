@@ -14,7 +14,7 @@ cargo cyclonedx --quiet --format json --spec-version 1.5 --target "$target" --no
 mkdir -p "$(dirname "$out")"
 rust=$(rustc --version | cut -d' ' -f2) glibc=
 [[ $target != *-gnu* ]] || glibc=$(tests/tools/glibc.sh "$target")
-python3 tests/tools/sbom.py "$name.json" src/dashboard/vendor/PACKAGES "$rust" "$glibc" >"$out"
+python3 tests/tools/sbom.py "$name.json" src/console/dashboard/vendor/PACKAGES "$rust" "$glibc" >"$out"
 # It names its format, what it is of, and some hundred crates, or it is none.
 for needed in '"bomFormat": "CycloneDX"' '"name": "bko-install"' '"name": "rustls"' '"name": "@xterm/xterm"'; do
     grep -q "$needed" "$out" || { echo "error: \"$out\" lacks $needed" >&2; exit 1; }

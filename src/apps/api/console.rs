@@ -100,7 +100,7 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let process = Process::Server { apps, namespaces, data, lease, clock: host.server.clock.clone() };
     let console = Console { max_projects, ..Console::new(client, process) };
     let part = Running { work: work.boxed(), projects: Some(Arc::new(lineage)), ..Running::new(console) };
-    Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
+    Ok(if host.settings["edge"] == true { bko_apps_gate::with_edge(part, host.server, host.registry) } else { part })
 }
 
 impl<K: Send + Sync + 'static> Watched<K> {

@@ -1,7 +1,7 @@
 //! What counts as a change of a project. Pure.
 
-use bko_apps_addons_core::dump::listing;
 use bko_apps_core::api::{API_VERSION, annotation};
+use bko_apps_data_core::dump::listing;
 use bko_base::object::Live;
 use serde_json::Value;
 

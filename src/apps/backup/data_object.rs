@@ -6,10 +6,10 @@
 //! written back, because that would drop the other fields.
 
 use anyhow::Result;
-use bko_apps_addons_core::dump;
 use bko_apps_core::api::{DataBackups, DataRecovery};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::dump;
 use bko_backup_cluster::phrase::of_project;
 use bko_base::object::Live;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

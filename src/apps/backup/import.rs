@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 
 use anyhow::{Context as _, Result};
-use bko_apps_addons_core::dump::log::{BASES, Chain, Piece, SEGMENT};
-use bko_apps_addons_core::dump::{self, SEED, SEED_SECRET};
-use bko_apps_addons_core::names::{LONGEST_NAME, MANAGED_BY};
-use bko_apps_addons_core::restic;
 use bko_apps_core::api::{API_VERSION, label};
 use bko_apps_core::project;
+use bko_apps_data_core::dump::log::{BASES, Chain, Piece, SEGMENT};
+use bko_apps_data_core::dump::{self, SEED, SEED_SECRET};
+use bko_apps_data_core::names::{LONGEST_NAME, MANAGED_BY};
+use bko_apps_data_core::restic;
 use bko_backup::{Backup, Identity, Place, Recipient, Record, Upload};
 use bko_backup_cluster::{Installation, api};
 use bko_base::error::hinted;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::Result;
-use bko_apps_addons_core::dump::log::{BASES, Chain, Piece};
-use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::project;
+use bko_apps_data_core::dump::log::{BASES, Chain, Piece};
+use bko_apps_data_core::{dump, restic};
 use bko_backup::Place;
 use bko_base::dns;
 use jiff::Timestamp;

@@ -3,9 +3,9 @@
 //! In: live or archived objects. Out: typed values, or an error that names the object. IO: none.
 
 use anyhow::{Context as _, Result};
-use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
 use bko_apps_core::api::{API_VERSION, App};
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::dump::{SEED, SEED_SECRET};
 use bko_backup_cluster::Saved;
 use bko_base::json;
 use bko_base::object::Live;

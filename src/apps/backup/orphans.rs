@@ -1,9 +1,9 @@
 //! Finds the backups of deleted data, which no retention removes. IO: the backup location and the API server.
 
 use anyhow::Result;
-use bko_apps_addons_core::dump::SEED_SECRET;
 use bko_apps_core::api::API_VERSION;
 use bko_apps_core::project;
+use bko_apps_data_core::dump::SEED_SECRET;
 use bko_backup_cluster::{Installation, api};
 use jiff::Timestamp;
 use kube::Client;

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use bko_apps_addons_core::unfilled::WAITING_FOR_SERVER;
 use bko_apps_core::api::{App, AppPhase, DOMAINS_READY, ProcessStatus, READY, RESTORED};
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
+use bko_apps_data_core::unfilled::WAITING_FOR_SERVER;
 use bko_base::condition;
 use bko_base::error::{Problem, Reason};
 

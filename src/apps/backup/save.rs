@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
-use bko_apps_addons_core::dump::listing;
 use bko_apps_core::api::{API_VERSION, MANAGER, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{preview, project};
+use bko_apps_data_core::dump::listing;
 use bko_backup_cluster::phrase::of_project;
 use bko_backup_cluster::{Contribution, Installation, Saved, api};
 use bko_base::error::one_line;

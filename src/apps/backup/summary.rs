@@ -4,9 +4,9 @@
 //! In: a project's state. Out: lines of the summary, and a mark on archived data that is excluded from backups.
 //! IO: none.
 
-use bko_apps_addons_core::dump;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::facts;
+use bko_apps_data_core::dump;
 use bko_backup_cluster::Contribution;
 use bko_base::object::Live;
 use jiff::Timestamp;

@@ -13,9 +13,9 @@ mod upgrade;
 
 use std::time::Duration;
 
-use bko_apps_addons_core::redis::version;
 use bko_apps_core::api::RedisSpec;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::redis::version;
 use bko_runtime::duration::at_most_an_hour;
 use clap::{Args, Subcommand};
 use serde_json::json;

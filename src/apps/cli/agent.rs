@@ -17,11 +17,11 @@ pub(super) enum Agent {
     /// Fill empty volumes with the files of this container's image
     Fill(bko_apps_builder::FillArgs),
     /// Run one step of a database's backup or restore
-    Dump(bko_apps_dumps::Args),
+    Dump(bko_apps_data_jobs::Args),
     /// Run one step of the backup or restore of a volume, a bucket or a Redis add-on
-    Restic(bko_apps_dumps::ResticArgs),
+    Restic(bko_apps_data_jobs::ResticArgs),
     /// Run one step of a rehearsal
-    Rehearse(bko_apps_dumps::RehearseArgs),
+    Rehearse(bko_apps_data_jobs::RehearseArgs),
     /// Serve the registry, its tokens and the sources
     Registry(bko_apps_registry::RegistryArgs),
     /// Serve the metrics of apps, and the targets of Prometheus

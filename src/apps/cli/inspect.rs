@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_addons_core::rehearsal_report::verdict;
 use bko_apps_core::api::{
     AppPhase, AppStatus, Build, ConnectionStatus, DRILL, HeadState, ProcessStatus, Rehearsal, ReleaseSpec,
     WAITING_FOR_ACCEPTANCE,
@@ -10,6 +9,7 @@ use bko_apps_core::api::{
 use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::rehearsal_request::is_rehearsal_build;
 use bko_apps_core::validate;
+use bko_apps_data_core::rehearsal_report::verdict;
 use bko_base::clock::Clock;
 use bko_base::json::to_value;
 use bko_base::{condition, table};

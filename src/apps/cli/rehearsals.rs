@@ -1,7 +1,7 @@
 //! `app rehearsals`. Shell.
 
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::Rehearsal;
+use bko_apps_data_core::rehearsal_report;
 use bko_base::{printable, table};
 use clap::{Args, Subcommand};
 

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use bko_api_client::is_temporary;
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{DryRunAnswer, REHEARSING, Rehearsal};
+use bko_apps_data_core::rehearsal_report;
 use bko_base::json;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::report::complain;

@@ -1,8 +1,8 @@
 //! `app releases`. Shell.
 
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{Binding, InstanceExit, Reason, Rehearsal, Release, ReleasePhase, ReleaseSpec, annotation};
 use bko_apps_core::bindings::PUBLIC_VARS;
+use bko_apps_data_core::rehearsal_report;
 use bko_base::clock::Clock;
 use bko_base::table;
 use kube::ResourceExt as _;

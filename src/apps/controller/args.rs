@@ -96,7 +96,7 @@ impl ServerArgs {
     fn files(&self, registry: &mut Registry) -> anyhow::Result<Files> {
         let config = read_config(&self.config, |text| text.parse().map_err(anyhow::Error::msg))?;
         let (key, certificates) = (read_key(&self.key_file)?, bko_apps_certificates::Metrics::register(registry));
-        let addons = bko_apps_addons::Metrics::register(registry);
+        let addons = bko_apps_data_controller::Metrics::register(registry);
         let credentials = self.registry_credentials.clone();
         Files::open(config, key, self.ca_file.clone(), credentials, certificates, addons)
             .map(|files| files.measuring_disks(self.measure_disks))

@@ -100,7 +100,7 @@ pub(crate) struct Files {
     /// Absent in another routing mode.
     edge: Option<EdgeClients>,
     certificates: bko_apps_certificates::Metrics,
-    addons: bko_apps_addons::Metrics,
+    addons: bko_apps_data_controller::Metrics,
     forge_cache: Arc<bko_forge::Cache>,
     measures_disks: bool,
 }
@@ -112,7 +112,7 @@ impl Files {
         authority: PathBuf,
         credentials: Option<PathBuf>,
         certificates: bko_apps_certificates::Metrics,
-        addons: bko_apps_addons::Metrics,
+        addons: bko_apps_data_controller::Metrics,
     ) -> anyhow::Result<Self> {
         let edge = (config.routing.mode == RoutingMode::Edge).then(|| EdgeClients::new(&config)).transpose()?;
         let settings = read(Settings { config, key, ..Settings::default() }, &authority, credentials.as_deref())?;
@@ -265,7 +265,7 @@ impl Environment for Files {
     }
 
     fn addons<'a>(&'a self, server: &'a Server) -> BoxFuture<'a, ()> {
-        Box::pin(bko_apps_addons::run(server, self.settings(), self.addons.clone()))
+        Box::pin(bko_apps_data_controller::run(server, self.settings(), self.addons.clone()))
     }
 }
 

@@ -1,9 +1,9 @@
 //! What `cluster check` says about add-ons, their dumps, and the data that deleted ones have left. IO: lists in [`health`].
 
-use bko_apps_addons_core::postgres;
 use bko_apps_core::api::{API_VERSION, AddonStatus, Postgres, READY};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::project;
+use bko_apps_data_core::postgres;
 use bko_base::clock::Clock;
 use bko_base::object::Live;
 use bko_base::{condition, json, printable};

@@ -11,9 +11,9 @@ pub(crate) mod wake;
 
 use std::collections::BTreeSet;
 
-use bko_apps_addons_core::{names, resize};
 use bko_apps_core::api::{AddonStatus, App, Binding, RESTORED_EARLIER};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::{names, resize};
 use bko_base::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{DynamicObject, ListParams, Patch, PatchParams};

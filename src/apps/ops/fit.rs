@@ -2,11 +2,11 @@
 //!
 //! Not every caller may read nodes and pods, so the controller checks again.
 
-use bko_apps_addons_core::resize;
 use bko_apps_core::api::{MANAGER, Resources};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_apps_core::fit::{self, Capacity, Replaced, Resize};
+use bko_apps_data_core::resize;
 use bko_runtime::requests::Requests;
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::context::{Context, Failure, Outcome, refused};
 
 async fn capacity(ctx: &Context, replaced: &Replaced) -> Option<Capacity> {
-    bko_apps_addons::capacity::read(&Requests::new(ctx.client.clone(), MANAGER), replaced).await.ok().flatten()
+    bko_apps_data_controller::capacity::read(&Requests::new(ctx.client.clone(), MANAGER), replaced).await.ok().flatten()
 }
 
 fn refusal(why: String) -> Failure {
@@ -31,7 +31,9 @@ pub(super) async fn check_processes(ctx: &Context, sizes: &[(String, String)], c
     let new = fit::with_sizes(&live.spec, sizes, config);
     let Some(resize) = Resize::between(&app, Some(&live.spec.processes), &new) else { return Ok(()) };
     let requests = Requests::new(ctx.client.clone(), MANAGER);
-    let Ok(Some(capacity)) = bko_apps_addons::capacity::read_for(&requests, &resize).await else { return Ok(()) };
+    let Ok(Some(capacity)) = bko_apps_data_controller::capacity::read_for(&requests, &resize).await else {
+        return Ok(());
+    };
     if let Some(warning) = resize.check(capacity).map_err(refusal)? {
         ctx.warn(format!("{warning}; choose a smaller or a shared size"));
     }

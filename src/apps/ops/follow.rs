@@ -11,12 +11,12 @@ pub(super) mod standing;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{
     App, AppPhase, AppStatus, CertificateState, Rehearsal, Release, WAITING_FOR_ACCEPTANCE, annotation, label,
 };
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
+use bko_apps_data_core::rehearsal_report;
 use futures::StreamExt as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;

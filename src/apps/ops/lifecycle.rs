@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bko_api::{Caller, Reason, Right};
-use bko_apps_addons_core::names::MANAGED_BY;
 use bko_apps_core::api::{Access, App, AppSpec, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::{edge, project, root};
+use bko_apps_data_core::names::MANAGED_BY;
 use bko_base::names::INSTALLER_MANAGER;
 use bko_base::object::{Live, ObjectId};
 use futures::future::join_all;

@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use bko_apps_addons_core::rehearsal_report::verdict;
 use bko_apps_core::api::{App, AppStatus, Rehearsal, RehearsalPhase, Release, annotation};
 use bko_apps_core::project;
+use bko_apps_data_core::rehearsal_report::verdict;
 use kube::ResourceExt as _;
 
 use super::cause::Cause;

@@ -2,11 +2,11 @@
 //!
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
-use bko_apps_addons_core::names;
 use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::rollback::{ConfigChoice, Options, previous};
 use bko_apps_core::update_point::{SavedData, UpdatePoint};
+use bko_apps_data_core::names;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::addons::backups::{self, Restore};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump::job::{Order, Report};
-use bko_apps_addons_core::dump::{FORMAT, Proof};
-use bko_apps_addons_core::job_failure::Failure;
 use bko_apps_core::api::annotation;
 use bko_apps_core::config::{self, CONFIG_KEY, CONFIG_MAP, Config, Place};
+use bko_apps_data_core::dump::job::{Order, Report};
+use bko_apps_data_core::dump::{FORMAT, Proof};
+use bko_apps_data_core::job_failure::Failure;
 use bko_testkit::executable::executable;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::{Cluster, Test, eventually, process, test};

@@ -9,7 +9,7 @@ mod unproved;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_addons_core::dump::{FORMAT, Proof, begun};
+use bko_apps_data_core::dump::{FORMAT, Proof, begun};
 use bko_backup::{Addressing, Credentials, Place, S3Settings, Upload};
 use bko_testkit::s3::{BUCKET, CREDENTIALS};
 use bko_testkit::tcp_proxy::{Moment, TcpProxy};

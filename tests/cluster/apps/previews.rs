@@ -81,7 +81,7 @@ impl Environment for Played {
     }
 
     fn addons<'a>(&'a self, server: &'a Server) -> BoxFuture<'a, ()> {
-        Box::pin(bko_apps_addons::run(server, self.settings(), Default::default()))
+        Box::pin(bko_apps_data_controller::run(server, self.settings(), Default::default()))
     }
 }
 

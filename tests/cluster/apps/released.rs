@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use bko_apps_addons_core::dump;
+use bko_apps_data_core::dump;
 use bko_backup::Place;
 use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::Value;

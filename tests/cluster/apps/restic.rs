@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_addons_core::restic::job::NO_BACKUP;
-use bko_apps_addons_core::restic::{Contents, Kind};
+use bko_apps_data_core::restic::job::NO_BACKUP;
+use bko_apps_data_core::restic::{Contents, Kind};
 use bko_testkit::s3::{BUCKET, S3};
 use bko_testkit::{ADDRESS, Cluster, Part, Test, test};
 use rustix::fs::{XattrFlags, getxattr, setxattr};

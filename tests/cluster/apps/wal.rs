@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump::job::NO_BACKUP;
-use bko_apps_addons_core::dump::log::{BASES, Piece, segment_start};
+use bko_apps_data_core::dump::job::NO_BACKUP;
+use bko_apps_data_core::dump::log::{BASES, Piece, segment_start};
 use bko_testkit::{Cluster, Part, Test, repository, test};
 use jiff::Timestamp;
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { test } from "node:test";
 
-const assets = new URL("../../../src/dashboard/assets/", import.meta.url);
+const assets = new URL("../../../src/console/dashboard/assets/", import.meta.url);
 
 const ownerOf = (name) => (name.startsWith("terminal") ? "the terminal" : "all pages");
 const BUDGETS = [

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import * as rules from "../../../src/dashboard/assets/rules.js";
+import * as rules from "../../../src/console/dashboard/assets/rules.js";
 
 test("nodes pair by their keys, and equal keys in their order", () => {
   assert.deepEqual(rules.pair(["a", "p", "b", "p"], ["new", "b", "p", "p", "p"]), [-1, 2, 1, 3, -1]);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { BACKLOG, Backlog } from "../../../src/dashboard/assets/terminal-backlog.js";
-import { CHUNK, Session } from "../../../src/dashboard/assets/terminal-session.js";
+import { BACKLOG, Backlog } from "../../../src/console/dashboard/assets/terminal-backlog.js";
+import { CHUNK, Session } from "../../../src/console/dashboard/assets/terminal-session.js";
 
 const SIZE = { columns: 80, rows: 24 };
 const bytes = (text) => new TextEncoder().encode(text);

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
-const vendor = new URL("../../../src/dashboard/vendor/", import.meta.url);
+const vendor = new URL("../../../src/console/dashboard/vendor/", import.meta.url);
 const read = (name) => readFileSync(new URL(name, vendor));
 const rows = (name) => String(read(name)).trim().split("\n").map((line) => line.split(/ +/));
 

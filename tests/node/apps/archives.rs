@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump::{self, Proof};
+use bko_apps_data_core::dump::{self, Proof};
 use bko_backup::{Addressing, Credentials, Identity, Place, S3Settings, Upload};
 use bko_testkit::browser::Browser;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};

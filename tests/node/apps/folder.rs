@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump::log::{self, Piece};
+use bko_apps_data_core::dump::log::{self, Piece};
 use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Node, eventually};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bko_apps_addons_core::names;
 use bko_apps_core::api::{Binding, Release, annotation};
 use bko_apps_core::bindings::{Addon, AddonKind};
 use bko_apps_core::project;
+use bko_apps_data_core::names;
 use bko_simulation::{Cluster as _, Kind, reach, require, say, text};
 use serde_json::json;
 

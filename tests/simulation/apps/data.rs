@@ -18,10 +18,10 @@ mod steps;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bko_apps_addons_core::names::BACKUP_NAMESPACE;
 use bko_apps_core::api::label;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::project;
+use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_simulation::{Event, Kind};
 use serde_json::{Value, json};
 

@@ -1,10 +1,10 @@
 //! The controller's requests: what is checked of them, and those that the model does not answer.
 
-use bko_apps_addons_core::names::BACKUP_NAMESPACE;
 use bko_apps_core::api::{annotation, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::project::Rule;
 use bko_apps_core::{edge, job, project};
+use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_simulation::{
     Call, Cluster, Event, Kind, Model, ModelRefusal, NOT_FOUND, Weather, Write, Written, percent, reach, require,
 };

@@ -232,7 +232,7 @@ impl Environment for Outside {
         if !self.state().servers.keep_addons {
             return Box::pin(async {});
         }
-        Box::pin(bko_apps_addons::run(server, self.settings(), Default::default()))
+        Box::pin(bko_apps_data_controller::run(server, self.settings(), Default::default()))
     }
 
     fn checked(&self, pod: IpAddr) -> Lookup<'_, BTreeSet<String>> {

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use bko_apps_addons_core::dump;
-use bko_apps_addons_core::dump::log::{self, Base, Chain, Piece, SEGMENT};
 use bko_apps_core::api::Release;
 use bko_apps_core::project;
-use bko_apps_dumps::retention::{self, Retention};
+use bko_apps_data_core::dump;
+use bko_apps_data_core::dump::log::{self, Base, Chain, Piece, SEGMENT};
+use bko_apps_data_jobs::retention::{self, Retention};
 use bko_apps_registry::{Named, keep};
 use bko_backup::{Backup, Hasher, Keep, Record};
 use bko_backup_cluster::expiry;

@@ -5,11 +5,11 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use bko_apps_addons_core::names::BACKUP_NAMESPACE;
 use bko_apps_core::api::{App, AppStatus, Build};
 use bko_apps_core::config::Config;
 use bko_apps_core::reconcile::Settings;
 use bko_apps_core::{edge, project};
+use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_simulation::{Event, Kind, Model, Story, leap, pick, text, wall};
 use serde_json::Value;
 use tokio::sync::Notify;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bko_api::Reason;
 use bko_api_client::{is_temporary, reason};
-use bko_apps_addons_core::postgres::upgrade::{self, Stage};
 use bko_apps_core::api::{DatabaseBackup, DomainStatus};
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::postgres::upgrade::{self, Stage};
 use bko_base::error::not_ready;
 
 use super::Backend;

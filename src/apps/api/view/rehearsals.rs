@@ -1,7 +1,7 @@
 //! Rehearsals in a list, and the report of one. Pure.
 
-use bko_apps_addons_core::rehearsal_report::Outline;
 use bko_apps_core::api::{Rehearsal, RehearsalPhase};
+use bko_apps_data_core::rehearsal_report::Outline;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;

@@ -1,7 +1,7 @@
 //! Which dumps of a folder an archive takes.
 
-use bko_apps_addons_core::dump::Proof;
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::dump::Proof;
 use serde_json::{Value, json};
 
 use super::*;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::restic::is_id;
+use bko_apps_data_core::restic::is_id;
 use bko_backup::Place;
 use bko_base::error::hinted;
 use bko_base::printable;

@@ -1,5 +1,5 @@
-use bko_apps_addons_core::dump::log::Piece;
-use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
+use bko_apps_data_core::dump::log::Piece;
+use bko_apps_data_core::dump::{SEED, SEED_SECRET};
 use k8s_openapi::ByteString;
 use serde_json::json;
 

@@ -1,8 +1,8 @@
 //! Add-ons and backups as people read them. Shell, for the clock alone.
 
-use bko_apps_addons_core::postgres::Provider;
 use bko_apps_core::api::{AddonStatus, BucketStatus, DatabaseBackup, PostgresSpec, PostgresStatus, RedisSpec};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::postgres::Provider;
 use bko_base::{condition, json, quantity, table};
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ pub(super) fn warning(addon: &Resource) -> Option<String> {
 
 /// Why it does not run with the size that its spec names.
 pub(super) fn refused_size(addon: &Resource) -> Option<String> {
-    condition(addon, bko_apps_addons_core::resize::SIZE_REFUSED)
+    condition(addon, bko_apps_data_core::resize::SIZE_REFUSED)
 }
 
 /// The backup that it was made of, if any.
@@ -83,7 +83,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Refused", refused_size(addon)),
         ("Restored", origin(addon)),
         ("Shortfall", addon.shortfall()),
-        ("Upgrade", condition(addon, bko_apps_addons_core::postgres::upgrade::CONDITION)),
+        ("Upgrade", condition(addon, bko_apps_data_core::postgres::upgrade::CONDITION)),
         ("Backups", schedule(addon)),
         ("Last good", (addon.kind.is_database() || schedule(addon).is_some()).then_some(proved)),
         ("Log", condition(addon, "Log")),

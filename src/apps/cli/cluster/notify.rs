@@ -6,8 +6,8 @@ mod heartbeats;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bko_apps_addons_core::names;
 use bko_apps_core::config::NAMESPACE;
+use bko_apps_data_core::names;
 use bko_apps_notify::{Form, HeartbeatEntry, Ledger, NAME, Receiver, Receivers, Stored, test_annotation};
 use bko_base::error::not_ready;
 use bko_base::table;

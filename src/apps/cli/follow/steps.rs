@@ -7,8 +7,8 @@ mod step;
 
 use std::time::Duration;
 
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::marker;
+use bko_apps_data_core::rehearsal_report;
 use bko_base::printable::printable;
 use bko_engine::cli::screen::Size;
 use bko_engine::cli::screen::line::{Line, Mark};

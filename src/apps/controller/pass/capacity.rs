@@ -14,7 +14,7 @@ pub(super) async fn read(requests: &Requests, observed: &Observed, plan: &Plan) 
     let number = observed.app.status.as_ref().and_then(|status| status.live_release);
     let live = observed.releases.iter().find(|release| Some(release.spec.number) == number);
     match Resize::between(&observed.app, live.map(|live| &live.spec.processes), &new.spec.processes) {
-        Some(resize) => bko_apps_addons::capacity::read_for(requests, &resize).await,
+        Some(resize) => bko_apps_data_controller::capacity::read_for(requests, &resize).await,
         None => Ok(None),
     }
 }

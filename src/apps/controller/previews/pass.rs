@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{App, Rehearsal, annotation};
 use bko_apps_core::connection::{self, Repository};
 use bko_apps_core::preview::{self, Message, Observed, Plan, Preview, Question, Request};
 use bko_apps_core::project::namespace;
 use bko_apps_core::reconcile::{Settings, Unavailable};
+use bko_apps_data_core::rehearsal_report;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next};
 use bko_runtime::requests::Error;

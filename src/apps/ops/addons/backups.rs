@@ -1,12 +1,12 @@
 //! The backups of a database. Shell.
 
-use bko_apps_addons_core::dump::job::NO_BACKUP;
-use bko_apps_addons_core::dump::listing::{Listing, MOST, MOST_OF_LOGS};
-use bko_apps_addons_core::postgres::Provider;
-use bko_apps_addons_core::{dump, names, postgres};
 use bko_apps_core::api::{DatabaseBackup, PostgresSpec, PostgresStatus, RESTORED, Recovery, annotation};
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_apps_core::data_loss;
+use bko_apps_data_core::dump::job::NO_BACKUP;
+use bko_apps_data_core::dump::listing::{Listing, MOST, MOST_OF_LOGS};
+use bko_apps_data_core::postgres::Provider;
+use bko_apps_data_core::{dump, names, postgres};
 use bko_base::clock::Clock;
 use bko_base::{condition, point_in_time};
 use jiff::{SignedDuration, Timestamp};

@@ -1,8 +1,8 @@
 //! Deletes add-ons. Their data goes only if that is asked for. Shell.
 
-use bko_apps_addons_core::names::FINALIZER;
 use bko_apps_core::api::{annotation, label};
 use bko_apps_core::bindings::AddonKind::{self, ObjectBucket};
+use bko_apps_data_core::names::FINALIZER;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, DynamicObject, PostParams};

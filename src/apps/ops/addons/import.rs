@@ -8,8 +8,8 @@ mod session;
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
 use std::time::Duration;
 
-use bko_apps_addons_core::mariadb::START;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::mariadb::START;
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use futures::stream::{self, BoxStream, StreamExt as _};

@@ -1,11 +1,11 @@
 //! Where the client of an add-on runs: in the pod of its server, which signs it in. Shell.
 
-use bko_apps_addons_core::mariadb::{DUMP_ARGUMENTS, FROM_BROKEN_VIEWS, LOCAL_ARGUMENTS};
-use bko_apps_addons_core::postgres::Provider;
-use bko_apps_addons_core::redis;
 use bko_apps_core::api::{AddonStatus, PostgresSpec, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::{DataKind, Endpoint};
+use bko_apps_data_core::mariadb::{DUMP_ARGUMENTS, FROM_BROKEN_VIEWS, LOCAL_ARGUMENTS};
+use bko_apps_data_core::postgres::Provider;
+use bko_apps_data_core::redis;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt as _;
 

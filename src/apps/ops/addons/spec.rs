@@ -1,14 +1,14 @@
 //! Makes an add-on, or changes it. A URL goes in and never comes out, not in errors either. Shell.
 
-use bko_apps_addons_core::bucket::browsers;
-use bko_apps_addons_core::dump::job::{BACKUP_URL, CA};
-use bko_apps_addons_core::postgres::Provider;
-use bko_apps_addons_core::{mariadb, names, postgres, redis, volume_backups};
 use bko_apps_core::api::{
     Binding, DataBackups, MariaDbSpec, ObjectBucketSpec, PostgresSpec, RedisSpec, SecretName, annotation, label,
 };
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
+use bko_apps_data_core::bucket::browsers;
+use bko_apps_data_core::dump::job::{BACKUP_URL, CA};
+use bko_apps_data_core::postgres::Provider;
+use bko_apps_data_core::{mariadb, names, postgres, redis, volume_backups};
 use bko_base::value::strict;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -140,7 +140,7 @@ pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
     // A new URL changes only a Secret, and the annotation makes the controller look at that.
     let mut annotations = json!({annotation::REQUEST: uuid()?});
     if wanted.spec.contains_key("size") {
-        annotations[bko_apps_addons_core::resize::REQUEST] = uuid()?.into();
+        annotations[bko_apps_data_core::resize::REQUEST] = uuid()?.into();
     }
     let change = json!({"metadata": {"annotations": annotations}, "spec": fields(name, &wanted)});
     store_url(ctx, name, &wanted).await?;

@@ -1,10 +1,10 @@
 //! Asks the controller to change a database's major version. Shell.
 
-use bko_apps_addons_core::postgres::upgrade::{Action, FORMAT, REQUEST, Request, progress};
-use bko_apps_addons_core::postgres::{self, Provider};
 use bko_apps_core::api::{PostgresSpec, PostgresStatus};
 use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_apps_core::config::Config;
+use bko_apps_data_core::postgres::upgrade::{Action, FORMAT, REQUEST, Request, progress};
+use bko_apps_data_core::postgres::{self, Provider};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Makes a new volume, bucket or key-value store of a backup. Shell.
 
-use bko_apps_addons_core::dump::{self, PROVED, UNPROVED};
 use bko_apps_core::api::{DataRecovery, DatabaseBackup};
+use bko_apps_data_core::dump::{self, PROVED, UNPROVED};
 use bko_base::clock::Clock;
 use bko_base::{dns, json, point_in_time};
 use jiff::{SignedDuration, Timestamp};

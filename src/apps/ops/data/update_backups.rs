@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use bko_apps_addons_core::dump::PROVED;
-use bko_apps_addons_core::volume_backups;
 use bko_apps_core::api::{App, DataStatus, DatabaseBackup, ReleaseSpec, annotation};
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::update_point::SavedData;
+use bko_apps_data_core::dump::PROVED;
+use bko_apps_data_core::volume_backups;
 use bko_base::json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

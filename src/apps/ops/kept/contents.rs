@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use bko_apps_addons_core::dump::{SEED_SECRET, listing};
 use bko_apps_core::api::{LogDrain, Volume, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::credentials::{Login, SECRET as CREDENTIALS};
 use bko_apps_core::grants::GRANTED_TO;
 use bko_apps_core::{project, public_ports, root};
+use bko_apps_data_core::dump::{SEED_SECRET, listing};
 use bko_workload::fields::MetadataExt as _;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};

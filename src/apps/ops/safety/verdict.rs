@@ -1,12 +1,12 @@
 //! How one piece of data stands, by its status. Pure.
 
-use bko_apps_addons_core::postgres::{self, LOG};
-use bko_apps_addons_core::volume_backups::{self, BackupSource};
-use bko_apps_addons_core::whereabouts;
 use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, MariaDb, Postgres, RESTORED};
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::{data_loss, preview};
+use bko_apps_data_core::postgres::{self, LOG};
+use bko_apps_data_core::volume_backups::{self, BackupSource};
+use bko_apps_data_core::whereabouts;
 use bko_backup_cluster::Status;
 use bko_base::condition;
 use jiff::Timestamp;

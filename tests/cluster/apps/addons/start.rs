@@ -103,7 +103,7 @@ pub(super) async fn a_slot_is_given_up_before_it_fills_a_tight_disk(cluster: Arc
     let mut container = Container::new(&cluster, "pg-tight", 15411).await?;
     // Its `df` says what the file `free` holds, and notes that it was asked.
     let df = "df() { echo head; echo disk 1 1 $(cat free) 1% /; echo >>looks; }\n";
-    let log = bko_apps_addons_core::postgres::REPLICATION_SCRIPT;
+    let log = bko_apps_data_core::postgres::REPLICATION_SCRIPT;
     container.script = container.script.replace(START, &format!("{df}LOG_PASSWORD=secret LOG_BOUND=1024MB\n{log}"));
     container.run("echo 500000 >free").await?;
     let mut server = container.start().await?;

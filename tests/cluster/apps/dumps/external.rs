@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_addons_core::dump::job::CA;
+use bko_apps_data_core::dump::job::CA;
 use bko_testkit::process::Process;
 use bko_testkit::{ADDRESS, Cluster, DEADLINE};
 use futures::future::try_join_all;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_addons_core::dump::job::{KEY, SCRUB, SOURCE, Scrub};
+use bko_apps_data_core::dump::job::{KEY, SCRUB, SOURCE, Scrub};
 use bko_testkit::Cluster;
 
 use super::{NAME, fails, rows, servers};

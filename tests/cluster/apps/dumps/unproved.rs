@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_addons_core::dump::FORMAT;
-use bko_apps_addons_core::dump::job::Report;
+use bko_apps_data_core::dump::FORMAT;
+use bko_apps_data_core::dump::job::Report;
 use bko_testkit::Cluster;
 
 use super::{NAME, SMALL, fails, good, leave, place, servers};

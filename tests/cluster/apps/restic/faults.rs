@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_addons_core::restic::{self, Kind};
+use bko_apps_data_core::restic::{self, Kind};
 use bko_testkit::s3::{BUCKET, Mode, S3};
 use bko_testkit::tcp_proxy::Moment;
 use bko_testkit::{ADDRESS, Cluster, eventually};

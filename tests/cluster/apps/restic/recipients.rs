@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_addons_core::restic::{self, Kind};
+use bko_apps_data_core::restic::{self, Kind};
 use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Cluster};
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::restic::Kind;
+use bko_apps_data_core::restic::Kind;
 use bko_testkit::s3::S3;
 use bko_testkit::tcp_proxy::Moment;
 use bko_testkit::{ADDRESS, Cluster};

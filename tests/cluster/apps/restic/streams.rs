@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::restic::Kind;
+use bko_apps_data_core::restic::Kind;
 use bko_testkit::garage::Garage;
 use bko_testkit::process::Process;
 use bko_testkit::s3::S3;

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::job_failure::Failure;
-use bko_apps_addons_core::scratch::{self, Gate, Hold, Prove, Serve, Stage};
 use bko_apps_core::api::DatabaseFindings;
+use bko_apps_data_core::job_failure::Failure;
+use bko_apps_data_core::scratch::{self, Gate, Hold, Prove, Serve, Stage};
 use bko_testkit::executable::executable;
 use bko_testkit::host::ROOM;
 use bko_testkit::tools::Tools;

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_apps_addons_core::rehearsal::objections;
-use bko_apps_addons_core::rehearsal_agent::Serve;
-use bko_apps_addons_core::rehearsal_report;
 use bko_apps_core::api::{DatabaseReport, MigrationReport, Rehearsal, RehearsalPhase, RehearsalStatus};
+use bko_apps_data_core::rehearsal::objections;
+use bko_apps_data_core::rehearsal_agent::Serve;
+use bko_apps_data_core::rehearsal_report;
 use bko_testkit::Cluster;
 use rustix::process::Signal;
 

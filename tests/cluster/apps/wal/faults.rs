@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_addons_core::dump::log::{SEGMENT, position};
+use bko_apps_data_core::dump::log::{SEGMENT, position};
 use bko_backup::Identity;
 use bko_testkit::s3::Mode;
 use bko_testkit::tcp_proxy::Moment;

@@ -1,8 +1,8 @@
 //! A database whose log is being stored, and what the tests ask of it.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_addons_core::dump::job::Report;
-use bko_apps_addons_core::dump::log::Stored;
+use bko_apps_data_core::dump::job::Report;
+use bko_apps_data_core::dump::log::Stored;
 use bko_backup::{Addressing, Credentials, Place, S3Settings};
 use bko_testkit::s3::{BUCKET, S3};
 use bko_testkit::{ADDRESS, Cluster, eventually};
@@ -54,7 +54,7 @@ impl World {
     }
 
     pub(super) async fn stored(&self) -> Result<Stored> {
-        bko_apps_dumps::log::survey(&self.place).await
+        bko_apps_data_jobs::log::survey(&self.place).await
     }
 
     /// Waits until a probe of the pod says so.

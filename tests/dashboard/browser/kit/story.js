@@ -1,4 +1,4 @@
-// What every story has: what its test has given, a way to ask it for more, and waiting. See `src/testkit/story.rs`.
+// What every story has: what its test has given, a way to ask it for more, and waiting. See `tests/kit/story.rs`.
 
 import { AssertionError } from "node:assert";
 import { spawn } from "node:child_process";

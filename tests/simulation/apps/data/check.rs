@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_addons_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_core::api::{Rehearsal, RehearsalPhase, Release, label};
 use bko_apps_core::project;
+use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_simulation::{Kind, items, reach, require, say, text};
 use serde_json::Value;
 

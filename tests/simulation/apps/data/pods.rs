@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use bko_apps_addons_core::job_failure::Failure;
-use bko_apps_addons_core::rehearsal_agent::Stage;
+use bko_apps_data_core::job_failure::Failure;
+use bko_apps_data_core::rehearsal_agent::Stage;
 use bko_simulation::{Call, Kind, announce, items, now, say, text};
 use serde_json::{Value, json};
 

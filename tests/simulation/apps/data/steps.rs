@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use bko_apps_addons_core::job_failure::{Failure, Reason};
-use bko_apps_addons_core::rehearsal_agent::{self, Prove, Stage};
-use bko_apps_addons_core::{dump, restic};
 use bko_apps_core::api::label;
+use bko_apps_data_core::job_failure::{Failure, Reason};
+use bko_apps_data_core::rehearsal_agent::{self, Prove, Stage};
+use bko_apps_data_core::{dump, restic};
 use bko_simulation::{Kind, items, percent, reach, require, text, violate};
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Histories in which the controller of add-ons runs too.
 
-use bko_apps_addons_core::names;
+use bko_apps_data_core::names;
 use bko_simulation::{Cluster as _, Hold, Kind, percent, pick, require, trap};
 use serde_json::{Value, json};
 

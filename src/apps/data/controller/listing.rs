@@ -1,0 +1,138 @@
+//! Keeps each project's [`Listing`] of the backup location. IO: the API server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bko_apps_core::api::{App, DatabaseBackup, MariaDb, Postgres, label};
+use bko_apps_data_core::dump::listing::{KEY, Listing, REQUEST, SECRET};
+use bko_apps_data_core::dump::{SEED, SEED_SECRET};
+use bko_apps_data_core::names::MANAGED_BY;
+use bko_base::error::one_line;
+use bko_base::printable;
+use bko_base::write::Write;
+use bko_runtime::queue::{Key, Next, Queue};
+use bko_runtime::requests::{Error, path};
+use bko_runtime::watches::{Cache, Metadata, Source};
+use futures::{FutureExt as _, StreamExt as _};
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::core::ObjectMeta;
+use serde_json::json;
+
+use crate::context::Context;
+use crate::location;
+
+/// Projects that are listed at once.
+const PASSES: usize = 4;
+/// Between two listings that nothing has asked for. Somebody may delete dumps by hand.
+const LIST_INTERVAL: Duration = Duration::from_secs(3600);
+/// The same while the location cannot be read.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Lists a project on request, and when one of its databases comes, goes, ends a backup or a base, or its
+/// log stops or goes on. It never ends.
+pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
+    let (databases, queue) = (Cache::<Postgres>::new(Source::of::<Postgres>()), Queue::default());
+    let own = queue.clone();
+    apps.on_change(move |old, new| {
+        if let Some(app) = new.filter(|new| request(&new.metadata) != old.and_then(|old| request(&old.metadata))) {
+            own.add(project_of(&app.metadata));
+        }
+    });
+    let (own, has_location) = (queue.clone(), !context.settings.config.backup.url.is_empty());
+    databases.on_change(move |old, new| {
+        if let Some(database) = new.or(old).filter(|_| has_location && old.map(news) != new.map(news)) {
+            own.add(project_of(&database.metadata));
+        }
+    });
+    let (mariadbs, own) = (Cache::<MariaDb>::new(Source::of::<MariaDb>()), queue.clone());
+    mariadbs.on_change(move |old, new| {
+        let last_dump = |it: &MariaDb| it.status.as_ref().and_then(|status| last_ended(&status.backups).cloned());
+        if let Some(database) = new.or(old).filter(|_| has_location && old.map(last_dump) != new.map(last_dump)) {
+            own.add(project_of(&database.metadata));
+        }
+    });
+    let work = |project| pass(context.clone(), project).boxed();
+    futures::join!(
+        databases.watch(&context.server.client, None).for_each(async |_| ()),
+        mariadbs.watch(&context.server.client, None).for_each(async |_| ()),
+        queue.run(PASSES, &work),
+    );
+}
+
+fn request(app: &ObjectMeta) -> Option<&String> {
+    app.annotations.as_ref()?.get(REQUEST)
+}
+
+/// What tells that the location has changed.
+fn news(database: &Postgres) -> (Option<&String>, Option<&String>, Option<&Time>) {
+    let (status, log) = (database.status.as_ref(), database.status.as_ref().and_then(|status| status.log.as_ref()));
+    let (dump, base) = (status.and_then(|it| last_ended(&it.backups)), log.and_then(|it| last_ended(&it.bases)));
+    (dump, base, log.and_then(|log| log.streaming_since.as_ref()))
+}
+
+fn last_ended(backups: &[DatabaseBackup]) -> Option<&String> {
+    backups.iter().find(|backup| backup.ended_at.is_some()).map(|backup| &backup.name)
+}
+
+/// The key of the App in this object's namespace.
+fn project_of(object: &ObjectMeta) -> Key {
+    let namespace = object.namespace.as_deref().unwrap_or_default();
+    Key::new(namespace, namespace.strip_prefix("app-").unwrap_or(namespace))
+}
+
+async fn pass(context: Arc<Context>, project: Key) -> Next {
+    match list(&context, &project).await {
+        Ok(next) => next,
+        // It is no project, or is being deleted. The status of its databases says so.
+        Err(error) if matches!(error.code(), Some(403 | 404)) => Next::Done,
+        Err(error) => {
+            tracing::warn!(object.name = %project, %error, "cannot keep the list of backups, trying again");
+            Next::Retry
+        }
+    }
+}
+
+async fn list(context: &Context, project: &Key) -> Result<Next, Error> {
+    let namespace = project.namespace.as_str();
+    let seed = secret(context, namespace, SEED_SECRET).await?.and_then(|secret| secret.data?.remove(SEED));
+    let Some(seed) = seed else { return Ok(Next::Done) };
+    // Before the location is read, so that the answer is not older than the request.
+    let app = context.requests.of::<App>(Some(namespace)).get::<App>(&project.name).await?;
+    let request = app.and_then(|app| request(&app.metadata).map(|text| printable::line(text, 64)));
+    let stored = secret(context, namespace, SECRET).await?;
+    let old = stored.as_ref().and_then(Listing::of).unwrap_or_default();
+    let listed_at = Some(context.server.clock.now());
+    let new = match location::dumps(context, namespace, &seed.0).await {
+        Ok(found) => Listing { request, listed_at, ..found },
+        Err(error) => Listing { request, problem: Some(printable::line(&one_line(&error), 600)), ..old.clone() },
+    };
+    // What it says of a log holds only for its time.
+    let is_same = new == Listing { listed_at: if new.logs.is_empty() { new.listed_at } else { old.listed_at }, ..old };
+    if stored.is_none() || !is_same {
+        write(context, project, stored, &new).await?;
+    }
+    Ok(Next::After(if new.problem.is_some() { RETRY_INTERVAL } else { LIST_INTERVAL }))
+}
+
+/// The controller may list a project's Secrets, and not get one.
+async fn secret(context: &Context, namespace: &str, name: &str) -> Result<Option<Secret>, Error> {
+    let path = path("v1", namespace, &format!("secrets?fieldSelector=metadata.name%3D{name}"));
+    Ok(context.requests.get(&path).await?.items()?.pop())
+}
+
+async fn write(context: &Context, project: &Key, stored: Option<Secret>, listing: &Listing) -> Result<(), Error> {
+    let labels = [(label::APP.into(), project.name.clone()), (label::MANAGED_BY.into(), MANAGED_BY.into())];
+    let metadata = ObjectMeta {
+        name: Some(SECRET.into()),
+        namespace: Some(project.namespace.clone()),
+        labels: Some(labels.into()),
+        resource_version: stored.and_then(|stored| stored.metadata.resource_version),
+        ..ObjectMeta::default()
+    };
+    let string_data = Some([(KEY.into(), json!(listing).to_string())].into());
+    let secret = Secret { metadata, string_data, ..Secret::default() };
+    let write =
+        if secret.metadata.resource_version.is_some() { Write::update(&secret) } else { Write::create(&secret) };
+    context.writer().send(&write).await.map(drop)
+}

@@ -1,0 +1,94 @@
+//! The dashboard at `/ui`: its frame calls the dispatcher, as the browser would over HTTP.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::response::Response;
+use bko_api::{Caller, Folder, Outcome, Part, Problem, Reason, Route, refusal};
+use bko_api_core::audit::AuditEvent;
+use bko_dashboard::{Api, Section, Visitor};
+use futures::FutureExt as _;
+use futures::future::{self, BoxFuture};
+use include_dir::include_dir;
+
+use crate::console::Console;
+use crate::credential::Source;
+use crate::dispatch::{Dispatcher, Served};
+use crate::endpoints::OWN;
+use crate::{projects, rules, trail};
+
+static PAGES: Folder = ("src/console/server/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));
+
+/// The pages of a console with these parts.
+pub fn sections<'a>(parts: impl IntoIterator<Item = &'a Part>) -> Vec<Section> {
+    let of_parts = parts.into_iter().filter_map(|part| Some((part.family, part.pages?)));
+    [(OWN, &PAGES)].into_iter().chain(of_parts).collect()
+}
+
+pub(crate) struct Operations {
+    console: Arc<Console>,
+    dispatcher: Arc<Dispatcher>,
+    /// Those of the families that are installed.
+    by_id: BTreeMap<&'static str, Arc<Served>>,
+}
+
+impl Operations {
+    pub(crate) fn new(console: Arc<Console>, dispatcher: Arc<Dispatcher>, all: &[Arc<Served>]) -> Arc<Self> {
+        let installed = all.iter().filter(|served| served.state.is_some());
+        let by_id = installed.map(|served| (served.endpoint.route.id, Arc::clone(served))).collect();
+        Arc::new(Self { console, dispatcher, by_id })
+    }
+}
+
+impl Api for Operations {
+    fn route(&self, operation: &str) -> Option<&Route> {
+        self.by_id.get(operation).map(|served| &served.endpoint.route)
+    }
+
+    fn labels(&self) -> BTreeMap<&'static str, &'static str> {
+        self.by_id.iter().filter_map(|(id, served)| Some((*id, served.endpoint.route.label?))).collect()
+    }
+
+    fn authorise(&self, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
+        projects::authorise(
+            &self.console.settings.creators,
+            route,
+            &self.console.within(caller.clone(), project),
+            project,
+        )
+    }
+
+    fn visitor<'a>(&'a self, head: &'a Parts) -> BoxFuture<'a, Outcome<Visitor>> {
+        let source = head.extensions.get::<Source>().map_or("", |source| source.0.as_str());
+        Box::pin(async move {
+            let (caller, secret) = self.console.callers.of_page(&head.headers, &head.method, source).await?;
+            Ok(Visitor { caller, session: secret.into() })
+        })
+    }
+
+    fn call(
+        &self,
+        operation: &str,
+        parameters: BTreeMap<String, String>,
+        request: Request,
+    ) -> BoxFuture<'static, Response> {
+        match self.by_id.get(operation) {
+            Some(served) => Arc::clone(&self.dispatcher).answer(Arc::clone(served), parameters, request).boxed(),
+            None => future::ready(refusal(&Problem::new(Reason::NotFound, "there is no such operation"))).boxed(),
+        }
+    }
+
+    fn refused(
+        &self,
+        route: &Route,
+        parameters: &BTreeMap<String, String>,
+        head: &Parts,
+        caller: &Caller,
+    ) -> BoxFuture<'_, ()> {
+        let (event, AuditEvent { actor, credential, .. }) = (rules::event(route, parameters, head), trail::by(caller));
+        let (object, outcome) = (format!("{} via=page", event.object), format!("{:?}", Reason::Forbidden));
+        self.console.trail.add(AuditEvent { actor, credential, object, outcome, ..event }).boxed()
+    }
+}

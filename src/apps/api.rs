@@ -9,18 +9,34 @@
 //! | `feed` | an operation's output → NDJSON, as fast as the client reads |
 //! | `backend` | the client of the endpoints |
 
-mod backend;
-mod console;
-mod feed;
-mod routes;
-mod view;
+pub(crate) mod backend;
+pub(crate) mod console;
+pub(crate) mod feed;
+#[macro_use]
+pub(crate) mod routes;
+pub(crate) mod view;
 pub mod wire;
 
 pub use backend::{Backend, Connection, Remote};
 use bko_api::{Folder, Part};
 use include_dir::include_dir;
 
-static PAGES: Folder = ("src/apps/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));
+/// The frame that all pages of apps share, and the pages of each feature.
+static PAGES: &[Folder] = &[
+    ("src/apps/pages", include_dir!("$CARGO_MANIFEST_DIR/pages")),
+    ("src/apps/data/pages", include_dir!("$CARGO_MANIFEST_DIR/data/pages")),
+    ("src/apps/deploy/pages", include_dir!("$CARGO_MANIFEST_DIR/deploy/pages")),
+    ("src/apps/import/pages", include_dir!("$CARGO_MANIFEST_DIR/import/pages")),
+    ("src/apps/logs/pages", include_dir!("$CARGO_MANIFEST_DIR/logs/pages")),
+    ("src/apps/monitoring/pages", include_dir!("$CARGO_MANIFEST_DIR/monitoring/pages")),
+    ("src/apps/previews/pages", include_dir!("$CARGO_MANIFEST_DIR/previews/pages")),
+    ("src/apps/processes/pages", include_dir!("$CARGO_MANIFEST_DIR/processes/pages")),
+    ("src/apps/projects/pages", include_dir!("$CARGO_MANIFEST_DIR/projects/pages")),
+    ("src/apps/rehearsals/pages", include_dir!("$CARGO_MANIFEST_DIR/rehearsals/pages")),
+    ("src/apps/repositories/pages", include_dir!("$CARGO_MANIFEST_DIR/repositories/pages")),
+    ("src/apps/routing/pages", include_dir!("$CARGO_MANIFEST_DIR/routing/pages")),
+    ("src/apps/settings/pages", include_dir!("$CARGO_MANIFEST_DIR/settings/pages")),
+];
 
 /// Apps, as a part of the API.
-pub const API: Part = Part { family: "apps", endpoints: routes::endpoints, pages: Some(&PAGES), start: console::start };
+pub const API: Part = Part { family: "apps", endpoints: routes::endpoints, pages: PAGES, start: console::start };

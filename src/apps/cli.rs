@@ -1,52 +1,10 @@
 //! The verbs and roles of apps.
 
-mod access;
-mod addons;
-mod agent;
-mod archive;
-mod cluster;
-mod config;
-mod connect;
-mod credentials;
-mod data;
-mod deploy;
-mod domains;
-mod download;
-mod drains;
-mod entrances;
-mod exits;
-mod exposure;
-mod file;
-mod follow;
-mod health;
-mod init;
-mod inspect;
-mod kept;
-mod lifecycle;
-mod logs;
-mod metrics;
-mod one_off;
-mod open;
-mod previews;
-mod promote;
-mod quota;
-mod rehearsals;
-mod rehearse;
-mod releases;
-mod remote;
-mod rollback;
-mod safety;
-mod schedules;
-mod session;
-mod shell;
-mod store;
-mod templates;
-mod terminal;
-mod topics;
-mod tunnel;
-mod update;
-mod verb;
-mod volumes;
+pub(crate) mod agent;
+pub(crate) mod cluster;
+pub(crate) mod session;
+pub(crate) mod topics;
+pub(crate) mod verb;
 
 use std::process::ExitCode;
 
@@ -69,7 +27,8 @@ pub const APPS: Extension = Extension {
     roles: Some(Roles::of::<bko_apps_controller::ServerArgs>(&[bko_apps_controller::ROLE])),
     health: |cluster, rendered| {
         Box::pin(async {
-            let (parts, data) = (install::health(cluster, rendered).await?, safety::health(cluster, rendered).await);
+            let (parts, data) =
+                (install::health(cluster, rendered).await?, crate::data::cli::safety::health(cluster, rendered).await);
             Ok([parts, data, cluster::notifications(cluster).await?].concat())
         })
     },

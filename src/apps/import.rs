@@ -5,8 +5,11 @@
 //! taken or named is named at the end, so no key is lost in silence.
 
 mod amounts;
+pub(crate) mod api;
+pub(crate) mod catalogue;
 pub(crate) mod choice;
 pub(crate) mod classic;
+pub(crate) mod cli;
 mod compose;
 mod emit;
 mod fly;

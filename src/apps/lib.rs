@@ -4,13 +4,23 @@
 //! HTTP. What decides is in `bko_apps_core`.
 
 pub use api::API;
-pub use backup::BACKUP;
 pub use cli::APPS;
+pub use cluster_backup::BACKUP;
 
+#[macro_use]
 pub mod api;
-mod backup;
-mod catalogue;
 mod cli;
-mod colour;
+mod cluster_backup;
+pub mod data;
+pub mod deploy;
 mod import;
+pub mod logs;
+pub mod monitoring;
 pub mod ops;
+pub mod previews;
+pub mod processes;
+pub mod projects;
+pub mod rehearsals;
+pub mod repositories;
+pub mod routing;
+pub mod settings;

@@ -20,7 +20,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// The installation's part of the API.
-pub(crate) const API: Part = Part { family: "installation", endpoints, pages: Some(&PAGES), start };
+pub(crate) const API: Part = Part { family: "installation", endpoints, pages: std::slice::from_ref(&PAGES), start };
 
 static PAGES: Folder = ("src/console/pages", include_dir!("$CARGO_MANIFEST_DIR/src/console/pages"));
 

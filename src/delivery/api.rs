@@ -34,7 +34,7 @@ use stores::{DeliveryStoreDetail, DeliveryStores};
 use view::{Package, PackageMigration, PackageMigrations, PackageRun, PackageRuns, Packages};
 
 /// Delivery's part of the API. It has no settings.
-pub const API: Part = Part { family: "delivery", endpoints, pages: Some(&PAGES), start };
+pub const API: Part = Part { family: "delivery", endpoints, pages: std::slice::from_ref(&PAGES), start };
 
 static PAGES: Folder = ("src/delivery/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));
 

@@ -34,7 +34,7 @@ use insight::Insight;
 
 /// The farm's part of the API. Its settings are `namespace`, that of the daemons; `config`, the values of the server
 /// that say how long a daemon stays and which caches are exempt; and `insight`, where that role is installed.
-pub const API: Part = Part { family: "farm", endpoints, pages: Some(&PAGES), start };
+pub const API: Part = Part { family: "farm", endpoints, pages: std::slice::from_ref(&PAGES), start };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

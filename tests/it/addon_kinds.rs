@@ -71,7 +71,7 @@ fn the_templates_have_the_rows_of_the_table() {
         &format!("{{% set names = {:?} %}}\n", AddonKind::ALL.map(AddonKind::name)),
         &format!("{{% set with_server = {with_server:?} %}}\n"),
     ];
-    is_current("src/apps/pages/kinds.html", &lines.concat(), "addon_kinds");
+    is_current("src/apps/data/pages/kinds.html", &lines.concat(), "addon_kinds");
 }
 
 #[test]

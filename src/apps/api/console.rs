@@ -24,24 +24,25 @@ use kube::{Client, ResourceExt as _};
 use tokio::sync::watch;
 
 use self::lineage::Lineage;
-use crate::catalogue::CatalogueCache;
-use crate::ops::health::ControllerState;
-use crate::ops::kept::{self, KeptProject};
-use crate::ops::logs::Listing;
-use crate::ops::safety::{Installation, Objects};
-use crate::ops::snapshot::{Snapshot, Snapshots};
-use crate::ops::{Context, Event, Outcome, because, inspect, instant, rights};
+use crate::data::ops::safety::{Installation, Objects};
+use crate::import::catalogue::CatalogueCache;
+use crate::logs::ops::logs::Listing;
+use crate::ops::{Context, Event, Outcome, because, instant};
+use crate::projects::ops::health::ControllerState;
+use crate::projects::ops::kept::{self, KeptProject};
+use crate::projects::ops::snapshot::{Snapshot, Snapshots};
+use crate::projects::ops::{inspect, rights};
 
 /// How long a call waits for a watch's first list.
 const FILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long all callers share what was read of the installation's backups.
 const INSTALLATION_KEPT: Duration = Duration::from_secs(15);
 
-pub(super) struct Console {
-    pub(super) client: Client,
+pub(crate) struct Console {
+    pub(crate) client: Client,
     /// How many projects a person may create who is no platform-admin. None for any number.
-    pub(super) max_projects: Option<NonZeroUsize>,
-    pub(super) catalogue: CatalogueCache,
+    pub(crate) max_projects: Option<NonZeroUsize>,
+    pub(crate) catalogue: CatalogueCache,
     process: Process,
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
@@ -79,7 +80,7 @@ struct WatchedData {
     mariadbs: Watched<MariaDb>,
 }
 
-pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
+pub(crate) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let client = host.server.client.clone();
     let (apps, watch_apps) = Watched::start(&client, Cache::new(Source::of::<App>()));
     let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
@@ -136,12 +137,12 @@ impl Console {
     }
 
     /// The way to the endpoints for somebody who has a kubeconfig.
-    pub(super) fn in_process(client: Client, app: Option<Context>) -> Transport {
+    pub(crate) fn in_process(client: Client, app: Option<Context>) -> Transport {
         Transport::InProcess(Arc::new(Self::new(client, Process::CommandLine(app))))
     }
 
     /// All Apps.
-    pub(super) async fn apps(&self) -> Outcome<Vec<Arc<App>>> {
+    pub(crate) async fn apps(&self) -> Outcome<Vec<Arc<App>>> {
         Ok(match &self.process {
             Process::Server { apps, .. } => apps.filled("apps").await?.all(),
             Process::CommandLine(_) => inspect::apps(self.client.clone()).await?.into_iter().map(Arc::new).collect(),
@@ -149,7 +150,7 @@ impl Console {
     }
 
     /// Whether a caller may view a project, which may be a preview.
-    pub(super) fn lets_view(&self, caller: &Caller, project: Option<&str>) -> bool {
+    pub(crate) fn lets_view(&self, caller: &Caller, project: Option<&str>) -> bool {
         let Process::Server { namespaces, .. } = &self.process else { return caller.may(Right::View, project) };
         let parent = project.and_then(|name| parent(&namespaces.cache, name));
         match project.zip(parent) {
@@ -159,7 +160,7 @@ impl Console {
     }
 
     /// All that holds data.
-    pub(super) async fn data(&self) -> Outcome<Objects> {
+    pub(crate) async fn data(&self) -> Outcome<Objects> {
         let Process::Server { data, .. } = &self.process else { return Objects::read(&self.client, None).await };
         let apps = self.apps().await?;
         let databases = data.databases.filled("databases").await?.all();
@@ -171,7 +172,7 @@ impl Console {
     }
 
     /// Whether a controller keeps the statuses current.
-    pub(super) async fn controller(&self) -> Outcome<ControllerState> {
+    pub(crate) async fn controller(&self) -> Outcome<ControllerState> {
         let Process::Server { lease, clock, .. } = &self.process else {
             return ControllerState::read(&self.client).await;
         };
@@ -179,7 +180,7 @@ impl Console {
     }
 
     /// What the installation backs up.
-    pub(super) async fn installation(&self) -> Arc<Installation> {
+    pub(crate) async fn installation(&self) -> Arc<Installation> {
         let mut kept = self.installation.lock().await;
         if let Some((_, installation)) = kept.as_ref().filter(|(since, _)| since.elapsed() < INSTALLATION_KEPT) {
             return installation.clone();
@@ -190,7 +191,7 @@ impl Console {
     }
 
     /// The kept projects that a caller may see.
-    pub(super) async fn kept(&self, caller: &Caller) -> Outcome<Vec<KeptProject>> {
+    pub(crate) async fn kept(&self, caller: &Caller) -> Outcome<Vec<KeptProject>> {
         let Process::Server { apps, namespaces, .. } = &self.process else {
             return kept::list(self.client.clone()).await;
         };
@@ -199,7 +200,7 @@ impl Console {
         Ok(kept::among(namespaces.iter().map(Arc::as_ref), has_app, Some(caller)))
     }
 
-    pub(super) fn listing(&self, project: &str) -> Arc<Listing> {
+    pub(crate) fn listing(&self, project: &str) -> Arc<Listing> {
         let mut all = lock(&self.listings);
         all.retain(|_, listing| listing.strong_count() > 0);
         let listing = all.get(project).and_then(Weak::upgrade).unwrap_or_default();
@@ -209,14 +210,14 @@ impl Console {
 }
 
 /// Who has signed in at the console. There is nobody for a kubeconfig.
-pub(super) fn signed_in(call: &Call) -> Option<&Caller> {
+pub(crate) fn signed_in(call: &Call) -> Option<&Caller> {
     let is_server = call.state::<Console>().is_ok_and(|console| matches!(console.process, Process::Server { .. }));
     is_server.then_some(&call.caller)
 }
 
 /// An app, which need not exist, on behalf of the caller. A command line shows its events as they come, so `events`
 /// gets none there.
-pub(super) fn context(call: &Call, name: &str, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Context> {
+pub(crate) fn context(call: &Call, name: &str, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Context> {
     let console = call.state::<Console>()?;
     if let Process::CommandLine(Some(own)) = &console.process {
         return Ok(call.version().map_or_else(|| own.clone(), |version| own.based_on(Some(version))));
@@ -226,12 +227,12 @@ pub(super) fn context(call: &Call, name: &str, events: impl Fn(Event) + Send + S
 }
 
 /// The project of the path, as all who look at it share it. It is at least as new as the watch's App.
-pub(super) async fn snapshot(call: &Call) -> Outcome<Arc<Snapshot>> {
+pub(crate) async fn snapshot(call: &Call) -> Outcome<Arc<Snapshot>> {
     snapshot_with(call, |_| true).await
 }
 
 /// The same, but read anew unless the shared one is good enough.
-pub(super) async fn snapshot_with(call: &Call, is_good: impl Fn(&App) -> bool) -> Outcome<Arc<Snapshot>> {
+pub(crate) async fn snapshot_with(call: &Call, is_good: impl Fn(&App) -> bool) -> Outcome<Arc<Snapshot>> {
     let (console, ctx) = (call.state::<Console>()?, context(call, call.parameter("project"), drop)?);
     let watched = match &console.process {
         Process::Server { apps, .. } => apps.cache.get(&ctx.namespace, &ctx.name),
@@ -242,7 +243,7 @@ pub(super) async fn snapshot_with(call: &Call, is_good: impl Fn(&App) -> bool) -
 }
 
 /// The project of the path, once the console has its rights there.
-pub(super) async fn open(call: &Call, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Context> {
+pub(crate) async fn open(call: &Call, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Context> {
     let ctx = context(call, call.parameter("project"), events)?;
     if signed_in(call).is_some() {
         rights::ensure(&ctx).await?;

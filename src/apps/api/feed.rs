@@ -15,16 +15,16 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::console::signed_in;
-use super::wire::Item;
+use crate::logs::wire::Item;
 use crate::ops::{Outcome, failed};
 
 /// Lines of logs that wait for the reader.
 const AHEAD: usize = 8;
 /// The longest silence. Proxies cut an answer after a minute of it.
-pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(15);
+pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 #[derive(Clone)]
-pub(super) struct Feed {
+pub(crate) struct Feed {
     items: watch::Sender<VecDeque<Item>>,
     /// Whether the reader wants the lines about the stream itself.
     has_events: bool,
@@ -33,7 +33,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn of(call: &Call, has_events: bool) -> Self {
+    pub(crate) fn of(call: &Call, has_events: bool) -> Self {
         Self { is_in_process: signed_in(call).is_none(), ..Self::new(has_events) }
     }
 
@@ -42,17 +42,17 @@ impl Feed {
     }
 
     /// For what is rare, or is followed by [`Self::room`].
-    pub(super) fn push(&self, item: Item) {
+    pub(crate) fn push(&self, item: Item) {
         if self.has_events || !matches!(item, Item::Event(_)) {
             self.items.send_modify(|items| items.push_back(item));
         }
     }
 
-    pub(super) async fn room(&self) {
+    pub(crate) async fn room(&self) {
         self.until(|waiting| waiting < AHEAD).await;
     }
 
-    pub(super) async fn send(&self, item: Item) -> Outcome {
+    pub(crate) async fn send(&self, item: Item) -> Outcome {
         self.room().await;
         self.push(item);
         Ok(())
@@ -84,7 +84,7 @@ impl Feed {
     }
 
     /// Runs `work`, which feeds this, for an answer in another format. The last item is its end or its problem.
-    pub(super) fn items(self, work: impl Future<Output = Outcome> + Send + 'static) -> impl Stream<Item = Item> + Send {
+    pub(crate) fn items(self, work: impl Future<Output = Outcome> + Send + 'static) -> impl Stream<Item = Item> + Send {
         let task = self.run(work);
         stream::unfold(Some((self, task)), |running| async move {
             let (feed, task) = running?;
@@ -96,7 +96,7 @@ impl Feed {
 
     /// Runs `work`, which feeds this. If that fails within `patience` and before its first line, there is no stream.
     #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-    pub(super) async fn answer(
+    pub(crate) async fn answer(
         self,
         work: impl Future<Output = Outcome> + Send + 'static,
         patience: Duration,

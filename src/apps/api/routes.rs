@@ -15,35 +15,6 @@ macro_rules! answers {
     };
 }
 
-mod addons;
-mod changes;
-mod connection;
-mod credentials;
-mod data;
-mod drains;
-mod git;
-mod health;
-mod kept;
-mod launcher;
-mod metrics;
-mod previews;
-mod projects;
-mod promotions;
-mod public_ports;
-mod quota;
-mod rehearsals;
-mod resources;
-mod restore_points;
-mod schedules;
-mod settings;
-mod sockets;
-mod stacks;
-mod streams;
-mod templates;
-mod updates;
-mod views;
-mod webhook;
-
 use std::sync::{Arc, Mutex};
 
 use axum::http::Method;
@@ -54,71 +25,77 @@ use bko_runtime::lock;
 use super::wire::{Reported, Wait};
 use crate::ops::{Event, Outcome};
 
-pub(super) fn endpoints() -> Vec<Endpoint> {
+pub(crate) fn endpoints() -> Vec<Endpoint> {
     let files = [
-        projects::endpoints,
-        kept::endpoints,
-        changes::endpoints,
-        stacks::endpoints,
-        templates::endpoints,
-        git::endpoints,
-        streams::endpoints,
-        resources::endpoints,
-        addons::endpoints,
-        data::endpoints,
-        drains::endpoints,
-        metrics::endpoints,
-        views::endpoints,
-        sockets::endpoints,
-        credentials::endpoints,
-        connection::endpoints,
-        webhook::endpoints,
-        quota::endpoints,
-        public_ports::endpoints,
-        launcher::endpoints,
-        health::endpoints,
-        settings::endpoints,
-        schedules::endpoints,
-        previews::endpoints,
-        promotions::endpoints,
-        rehearsals::endpoints,
-        restore_points::endpoints,
-        updates::endpoints,
+        crate::projects::api::projects::endpoints,
+        crate::projects::api::kept::endpoints,
+        crate::deploy::api::changes::endpoints,
+        crate::import::api::stacks::endpoints,
+        crate::import::api::templates::endpoints,
+        crate::repositories::api::git::endpoints,
+        crate::logs::api::streams::endpoints,
+        crate::routing::api::resources::endpoints,
+        crate::data::api::addons::endpoints,
+        crate::data::api::data::endpoints,
+        crate::logs::api::drains::endpoints,
+        crate::monitoring::api::endpoints,
+        crate::projects::api::views::endpoints,
+        crate::processes::api::sockets::endpoints,
+        crate::repositories::api::credentials::endpoints,
+        crate::repositories::api::connection::endpoints,
+        crate::repositories::api::webhook::endpoints,
+        crate::projects::api::quota::endpoints,
+        crate::routing::api::public_ports::endpoints,
+        crate::routing::api::launcher::endpoints,
+        crate::projects::api::health::endpoints,
+        crate::settings::api::endpoints,
+        crate::processes::api::schedules::endpoints,
+        crate::previews::api::endpoints,
+        crate::deploy::api::promotions::endpoints,
+        crate::rehearsals::api::endpoints,
+        crate::data::api::restore_points::endpoints,
+        crate::deploy::api::updates::endpoints,
     ];
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }
 
 /// For a project's viewers.
-fn read(path: &'static str, id: &'static str, summary: &'static str) -> Route {
+pub(crate) fn read(path: &'static str, id: &'static str, summary: &'static str) -> Route {
     Route::new(Method::GET, path, id, Need::Project(View), summary)
 }
 
 /// For its developers. `label` is for the audit trail.
-fn change(method: Method, path: &'static str, id: &'static str, label: &'static str, summary: &'static str) -> Route {
+pub(crate) fn change(
+    method: Method,
+    path: &'static str,
+    id: &'static str,
+    label: &'static str,
+    summary: &'static str,
+) -> Route {
     Route::new(method, path, id, Need::Project(Change), summary).audited_as(label)
 }
 
 /// What an operation reports while its one answer is made.
 #[derive(Default)]
-struct Events(Arc<Mutex<Vec<Event>>>);
+pub(crate) struct Events(Arc<Mutex<Vec<Event>>>);
 
 impl Events {
-    fn sink(&self) -> impl Fn(Event) + Send + Sync + use<> {
+    pub(crate) fn sink(&self) -> impl Fn(Event) + Send + Sync + use<> {
         let events = self.0.clone();
         move |event| lock(&events).push(event)
     }
 
-    fn with<T>(&self, value: T) -> Reported<T> {
+    pub(crate) fn with<T>(&self, value: T) -> Reported<T> {
         Reported { value, events: std::mem::take(&mut lock(&self.0)) }
     }
 }
 
-fn waits(call: &Call) -> Outcome<bool> {
+pub(crate) fn waits(call: &Call) -> Outcome<bool> {
     Ok(call.query::<Wait>()?.wait)
 }
 
 /// A parameter of the path that numbers a build, a release or a rehearsal.
-fn number(call: &Call, name: &str) -> Outcome<u32> {
+pub(crate) fn number(call: &Call, name: &str) -> Outcome<u32> {
     let text = call.parameter(name);
     let digits = match name {
         "release" => text.strip_prefix('v'),

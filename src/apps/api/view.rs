@@ -1,22 +1,8 @@
 //! What the pages of apps show, worked out of a snapshot. Pure.
 
-mod builds;
-mod overview;
-mod rehearsals;
-mod releases;
-mod request;
-mod situation;
-
-pub(super) use self::builds::Timeline;
-pub(super) use self::overview::Overview;
-pub(super) use self::rehearsals::RehearsalView;
-pub(super) use self::releases::{ReleaseChanges, RollbackQuery, rollback_target};
-pub(super) use self::request::RequestState;
-pub(super) use self::situation::Situation;
-
 /// A snapshot of these parts, in JSON: `spec`, `status`, `releases` and `builds`.
 #[cfg(test)]
-fn snapshot(parts: serde_json::Value) -> crate::ops::snapshot::Snapshot {
+pub(crate) fn snapshot(parts: serde_json::Value) -> crate::projects::ops::snapshot::Snapshot {
     use bko_apps_core::api::{App, Build, Release};
     use serde::Serialize;
     use serde::de::DeserializeOwned;
@@ -31,7 +17,7 @@ fn snapshot(parts: serde_json::Value) -> crate::ops::snapshot::Snapshot {
         bko_base::json::from_value(&whole).unwrap()
     }
     let (app, list) = (over::<App>(&parts), |name: &str| parts[name].as_array().cloned().unwrap_or_default());
-    crate::ops::snapshot::Snapshot {
+    crate::projects::ops::snapshot::Snapshot {
         status: app.status.clone().unwrap_or_default(),
         releases: list("releases").iter().map(over::<Release>).collect(),
         builds: list("builds").iter().map(over::<Build>).collect(),

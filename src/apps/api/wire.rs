@@ -1,13 +1,5 @@
 //! What the endpoints of apps take and give, beside the values of [`crate::ops`]. Pure.
 
-mod addons;
-mod changes;
-mod connection;
-mod credentials;
-pub(super) mod no_cache;
-mod sockets;
-mod streams;
-
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{Access, App, AppPhase, DomainStatus, Exposure, Issuer, ProcessStatus, Release};
@@ -16,17 +8,12 @@ use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::addons::*;
-pub use self::changes::*;
-pub(crate) use self::connection::Connected;
-pub use self::credentials::*;
-pub use self::sockets::*;
-pub use self::streams::*;
-use super::view::Situation;
+use crate::deploy::wire::changes::MOST_NAMED;
 use crate::ops::Event;
-use crate::ops::inspect::Types;
-use crate::ops::lifecycle::Created;
-use crate::ops::root::Effect;
+use crate::projects::ops::inspect::Types;
+use crate::projects::ops::lifecycle::Created;
+use crate::projects::ops::root::Effect;
+use crate::projects::view::situation::Situation;
 
 /// A value, and what its operation has reported.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -92,9 +79,9 @@ impl From<&App> for Project {
             release: status.and_then(|status| status.live_release),
             url: status.and_then(|status| status.url.clone()),
             processes: status.map(|status| status.processes.clone()).unwrap_or_default(),
-            created_at: crate::ops::kept::original_creation(&app.metadata),
+            created_at: crate::projects::ops::kept::original_creation(&app.metadata),
             live_at: status.and_then(|status| status.live_at.clone()),
-            trouble: crate::ops::instances::stopped(app)
+            trouble: crate::processes::ops::instances::stopped(app)
                 .or_else(|| Some(Situation::of(app)).filter(|it| it.needs_person).map(|it| it.why)),
             maintenance: app.spec.maintenance,
             preview_of: bko_apps_core::preview::parent(&app.metadata).map(str::to_owned),
@@ -276,7 +263,7 @@ pub struct NewVolume {
     pub shared: bool,
     /// Whether and when it is backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub backups: Option<crate::ops::BackupSettings>,
+    pub backups: Option<crate::data::ops::data::BackupSettings>,
 }
 
 /// The new size of a volume.

@@ -7,7 +7,7 @@ use bko_engine::cli::{Global, exit, linux};
 use clap::Subcommand;
 
 #[derive(Subcommand)]
-pub(super) enum Agent {
+pub(crate) enum Agent {
     /// Copy this executable into a folder
     Install(bko_apps_builder::InstallArgs),
     /// Run one build

@@ -17,10 +17,10 @@ use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, exit};
 use clap::Subcommand;
 
-pub(super) use self::notify::health as notifications;
+pub(crate) use self::notify::health as notifications;
 
 #[derive(Subcommand)]
-pub(super) enum Verb {
+pub(crate) enum Verb {
     /// Create a local cluster with kind, and install the app platform in it; safe to run again
     Create(Box<create::CreateArgs>),
     /// Delete a kind cluster and everything in it

@@ -18,17 +18,17 @@ use kube::Client;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::file;
 use crate::api::{Backend, Connection};
+use crate::deploy::cli::file;
 use crate::ops::{Event, Outcome, usage};
 
 /// The flags of every verb.
 #[derive(Clone)]
-pub(super) struct Cli {
-    pub(super) global: Global,
-    pub(super) app: Option<String>,
-    pub(super) json: bool,
-    pub(super) terminal: TerminalArgs,
+pub(crate) struct Cli {
+    pub(crate) global: Global,
+    pub(crate) app: Option<String>,
+    pub(crate) json: bool,
+    pub(crate) terminal: TerminalArgs,
 }
 
 impl Cli {
@@ -44,7 +44,7 @@ impl Cli {
         Ok(console)
     }
 
-    pub(super) async fn connect(&self) -> Outcome<Connection> {
+    pub(crate) async fn connect(&self) -> Outcome<Connection> {
         Ok(match self.console()? {
             Some(console) => Connection::Api(console),
             None => Connection::Cluster(connect::connect(&self.global).await.map_err(suggest_login)?),
@@ -52,17 +52,17 @@ impl Cli {
     }
 
     /// For what the API does not offer. A kubeconfig that no flag names may be of another cluster than the console.
-    pub(super) async fn cluster(&self, what: &str) -> Outcome<Client> {
+    pub(crate) async fn cluster(&self, what: &str) -> Outcome<Client> {
         let Some(console) = self.console()? else { return connect::connect(&self.global).await };
         let why = format!("{what} needs a kubeconfig, and does not work through {}", console.address());
         Err(usage(why).hint("pass --kubeconfig FILE or --context NAME"))
     }
 
-    pub(super) async fn open(&self) -> Outcome<Backend> {
+    pub(crate) async fn open(&self) -> Outcome<Backend> {
         self.open_or(None).await
     }
 
-    pub(super) async fn open_or(&self, name: Option<String>) -> Outcome<Backend> {
+    pub(crate) async fn open_or(&self, name: Option<String>) -> Outcome<Backend> {
         let name = self.name(name)?;
         self.connect().await?.open(&name, self.events())
     }
@@ -77,12 +77,12 @@ impl Cli {
     }
 
     /// None if progress is wanted as plain lines: in a pipe, beside JSON, or with `--verbose`.
-    pub(super) fn screen(&self) -> Option<Screen> {
+    pub(crate) fn screen(&self) -> Option<Screen> {
         let is_wanted = std::io::stderr().is_terminal() && !self.json && self.global.verbose == 0;
         self.terminal.screen(&self.global).filter(|_| is_wanted)
     }
 
-    pub(super) fn events(&self) -> impl Fn(Event) + Send + Sync + 'static {
+    pub(crate) fn events(&self) -> impl Fn(Event) + Send + Sync + 'static {
         let (cli, is_calm) = (self.clone(), self.screen().is_some());
         move |event| match event {
             // The arrow sets a step apart among plain lines.
@@ -94,22 +94,22 @@ impl Cli {
     }
 
     /// For the verbs about people.
-    pub(super) fn invocation(&self) -> Invocation<'_> {
+    pub(crate) fn invocation(&self) -> Invocation<'_> {
         Invocation { global: &self.global, json: self.json, project: self.app.clone(), of_folder }
     }
 
     /// Progress, on standard error.
-    pub(super) fn say(&self, text: &str) {
+    pub(crate) fn say(&self, text: &str) {
         report::message(&self.global, text);
     }
 
     /// Prints a typed result on standard output: as JSON if that was asked for, and otherwise as `text`.
-    pub(super) fn print(&self, result: &impl Serialize, text: &str) -> Outcome {
+    pub(crate) fn print(&self, result: &impl Serialize, text: &str) -> Outcome {
         self.show(&bko_base::json::to_value(result), text)
     }
 
     /// The result, on standard output.
-    pub(super) fn show(&self, json: &Value, text: &str) -> Outcome {
+    pub(crate) fn show(&self, json: &Value, text: &str) -> Outcome {
         report::print(&if self.json { printable::json(&json.to_string()) } else { printable(text) })
     }
 }
@@ -130,16 +130,16 @@ fn of_folder() -> Outcome<Option<String>> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-pub(super) fn age(since: Option<&Time>) -> String {
+pub(crate) fn age(since: Option<&Time>) -> String {
     cell(since.map(|since| elapsed::one_unit(elapsed::between(since.0, Timestamp::now()))))
 }
 
 /// The names with commas between them, or `None` if there are no names.
-pub(super) fn list(names: &[String]) -> Option<String> {
+pub(crate) fn list(names: &[String]) -> Option<String> {
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-pub(super) fn cell(value: Option<impl Display>) -> String {
+pub(crate) fn cell(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".into(), |value| value.to_string())
 }
 

@@ -22,7 +22,7 @@ const TOPICS: [(&str, &[&str]); 8] = [
 /// The topic of a verb that [`TOPICS`] does not list, so that the help never omits a verb.
 const OTHER: &str = "Other";
 
-pub(super) trait GroupVerbs {
+pub(crate) trait GroupVerbs {
     /// Lists the verbs by topic. Call it after all verbs are added. They stay visible to completions and man pages.
     fn group_verbs(self) -> Self;
 }

@@ -3,17 +3,25 @@
 use bko_engine::cli::Examples as _;
 use clap::Subcommand;
 
-use super::follow::ChangeArgs;
 use super::session::Cli;
-use super::{
-    access, addons, config, connect, credentials, deploy, domains, drains, entrances, exposure, follow, init, inspect,
-    kept, lifecycle, logs, metrics, one_off, open, previews, promote, quota, rehearsals, rehearse, releases, rollback,
-    safety, schedules, shell, store, templates, tunnel, update, volumes,
-};
-use crate::ops::{Order, Outcome};
+use crate::data::cli::{addons, safety, tunnel, volumes};
+use crate::deploy::cli::follow::{self, ChangeArgs};
+use crate::deploy::cli::{deploy, init, promote, releases, rollback, store, update};
+use crate::deploy::ops::order::Order;
+use crate::import::cli as templates;
+use crate::logs::cli::{drains, logs};
+use crate::monitoring::cli as metrics;
+use crate::ops::Outcome;
+use crate::previews::cli as previews;
+use crate::processes::cli::{one_off, schedules, shell};
+use crate::projects::cli::{inspect, kept, lifecycle, quota};
+use crate::rehearsals::cli::{rehearsals, rehearse};
+use crate::repositories::cli::{connect, credentials};
+use crate::routing::cli::{access, domains, entrances, exposure, open};
+use crate::settings::cli as config;
 
 #[derive(Subcommand)]
-pub(super) enum Verb {
+pub(crate) enum Verb {
     /// Create shpyrd.yaml in the current folder, importing any Heroku, Fly, Render or Compose files
     #[command(examples = [
         "app init shop  # Import the files in this folder, and list what cannot be converted",
@@ -266,7 +274,7 @@ pub(super) enum Verb {
     People(bko_api_client::Verb),
 }
 
-pub(super) fn release_number(text: &str) -> Result<u32, &'static str> {
+pub(crate) fn release_number(text: &str) -> Result<u32, &'static str> {
     text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "expected a release, such as 3 or v3")
 }
 
@@ -285,7 +293,7 @@ fn count(text: &str) -> Result<(String, i32), &'static str> {
 
 impl Verb {
     /// The exit code. Only `run`, `shell`, `backups` and the clients of add-ons have one of their own.
-    pub(super) async fn run(self, cli: &Cli) -> Outcome<u8> {
+    pub(crate) async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
             Self::Init(args) => init::run(cli, args).await,
             Self::Templates(args) => templates::list(cli, args).await,

@@ -43,9 +43,9 @@ pub struct Context {
     pub(crate) name: String,
     pub(crate) namespace: String,
     /// Whom a release names as its author.
-    pub(super) actor: Option<String>,
+    pub(crate) actor: Option<String>,
     /// The version that its writes are based on.
-    pub(super) version: Option<String>,
+    pub(crate) version: Option<String>,
     events: Arc<dyn Fn(Event) + Send + Sync>,
     /// Waits until the reader of the events takes more.
     room: Option<Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>>,
@@ -84,7 +84,7 @@ impl Context {
         Self { events: Arc::new(events), room: Some(Arc::new(room)), ..self }
     }
 
-    pub(super) async fn room(&self) -> Outcome {
+    pub(crate) async fn room(&self) -> Outcome {
         if let Some(room) = &self.room {
             room().await;
         }
@@ -108,12 +108,12 @@ impl Context {
     }
 
     /// Emits an [`Event::Warning`].
-    pub(super) fn warn(&self, text: String) {
+    pub(crate) fn warn(&self, text: String) {
         self.emit(Event::Warning(text));
     }
 
     /// Reports a step of a destruction that has failed, and what is `left` by that. The destruction goes on.
-    pub(super) fn warn_of_rest(&self, outcome: Outcome, left: &str) {
+    pub(crate) fn warn_of_rest(&self, outcome: Outcome, left: &str) {
         if let Some(why) = outcome.err().and_then(|failure| failure.error) {
             self.emit(Event::CacheWarning(format!("{left}: {why}")));
         }
@@ -128,7 +128,7 @@ impl Context {
         ask(what, self.api::<K>().get_opt(name)).await
     }
 
-    pub(super) async fn list<K: Kind>(&self, labels: &str) -> Outcome<Vec<K>> {
+    pub(crate) async fn list<K: Kind>(&self, labels: &str) -> Outcome<Vec<K>> {
         let params = if labels.is_empty() { ListParams::default() } else { ListParams::default().labels(labels) };
         let what = format!("list {} in {}", K::plural(&()), self.namespace);
         Ok(ask(what, self.api::<K>().list(&params)).await?.items)
@@ -181,7 +181,7 @@ impl Context {
         self.get(&project::release(&self.name, number)).await
     }
 
-    pub(super) async fn build(&self, number: u32) -> Outcome<Option<Build>> {
+    pub(crate) async fn build(&self, number: u32) -> Outcome<Option<Build>> {
         self.get(&project::build(&self.name, number)).await
     }
 
@@ -226,7 +226,7 @@ fn reason(error: &kube::Error) -> Reason {
 }
 
 /// Turns one status code into `None`.
-pub(super) async fn unless<T>(code: u16, request: impl Future<Output = kube::Result<T>>) -> kube::Result<Option<T>> {
+pub(crate) async fn unless<T>(code: u16, request: impl Future<Output = kube::Result<T>>) -> kube::Result<Option<T>> {
     match request.await {
         Err(kube::Error::Api(status)) if status.code == code => Ok(None),
         other => other.map(Some),
@@ -235,7 +235,7 @@ pub(super) async fn unless<T>(code: u16, request: impl Future<Output = kube::Res
 
 /// The answer to a list request, or `None` where MariaDB is not known yet: an earlier version of the platform does not
 /// serve it, and the Roles of its projects do not name it. Creating a MariaDB renews those Roles.
-pub(super) async fn unless_unknown<T>(
+pub(crate) async fn unless_unknown<T>(
     plural: &str,
     list: impl Future<Output = kube::Result<T>>,
 ) -> kube::Result<Option<T>> {
@@ -248,7 +248,7 @@ pub(super) async fn unless_unknown<T>(
 }
 
 /// Looks until there is something, through errors, as long as the controller may take.
-pub(super) async fn until<T, F: Future<Output = Outcome<Option<T>>>>(look: impl Fn() -> F) -> Outcome<T> {
+pub(crate) async fn until<T, F: Future<Output = Outcome<Option<T>>>>(look: impl Fn() -> F) -> Outcome<T> {
     let (start, mut short_pauses) = (instant(), std::iter::repeat_n(SHORT_PAUSE, SHORT_PAUSES));
     loop {
         match look().await {
@@ -259,11 +259,11 @@ pub(super) async fn until<T, F: Future<Output = Outcome<Option<T>>>>(look: impl 
     }
 }
 
-pub(super) fn outdated(message: impl Display) -> Failure {
+pub(crate) fn outdated(message: impl Display) -> Failure {
     Failure { code: Code::Refused, ..because(Reason::Outdated, message) }
 }
 
-pub(super) fn no_app(name: &str) -> Failure {
+pub(crate) fn no_app(name: &str) -> Failure {
     let hint = match name.rsplit_once("-pr-").filter(|(_, number)| number.parse::<u32>().is_ok()) {
         Some(_) => {
             "a preview is removed when its pull request is closed; list the previews with `bko-install app previews \
@@ -275,12 +275,12 @@ pub(super) fn no_app(name: &str) -> Failure {
     because(Reason::NotFound, format!("app \"{name}\" does not exist")).hint(hint)
 }
 
-pub(super) fn not_installed() -> Failure {
+pub(crate) fn not_installed() -> Failure {
     because(Reason::Unavailable, "the app platform is not installed in this cluster")
         .hint("install it with `bko-install cluster init --profile apps`, or with `--profile server` on one server")
 }
 
-pub(super) fn unanswered() -> Failure {
+pub(crate) fn unanswered() -> Failure {
     let message = format!("the controller did not respond within {} s", SILENCE_TIMEOUT.as_secs());
     because(Reason::Unavailable, message).hint(format!(
         "the request is handled once the controller is running; see `bko-install cluster check` and `kubectl -n \
@@ -304,12 +304,12 @@ pub(crate) fn instant() -> std::time::Instant {
 }
 
 /// The time of day on this machine.
-pub(super) fn timestamp() -> jiff::Timestamp {
+pub(crate) fn timestamp() -> jiff::Timestamp {
     jiff::Timestamp::now()
 }
 
 /// A random UUID.
-pub(super) fn uuid() -> Outcome<String> {
+pub(crate) fn uuid() -> Outcome<String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes)?;
     Ok(uuid::Builder::from_random_bytes(bytes).into_uuid().to_string())

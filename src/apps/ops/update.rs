@@ -11,7 +11,7 @@ use super::context::{Context, Kind, Outcome, Reason, ask, because, unless};
 const ATTEMPTS: usize = 30;
 
 /// Repeats an attempt that gives `None`, which [`unless`] makes of the status 409. Each must read anew.
-pub(super) async fn retry_on_conflict<T, F>(what: &str, attempt: impl Fn() -> F) -> Outcome<T>
+pub(crate) async fn retry_on_conflict<T, F>(what: &str, attempt: impl Fn() -> F) -> Outcome<T>
 where
     F: Future<Output = Outcome<Option<T>>>,
 {
@@ -25,7 +25,7 @@ where
 }
 
 /// Sets an annotation, or without a value removes it.
-pub(super) fn set_annotation(object: &mut impl ResourceExt, key: &str, value: Option<String>) {
+pub(crate) fn set_annotation(object: &mut impl ResourceExt, key: &str, value: Option<String>) {
     match value {
         Some(value) => object.annotations_mut().insert(key.into(), value),
         None => object.annotations_mut().remove(key),
@@ -42,7 +42,7 @@ pub(crate) async fn annotate_app(apps: &Api<App>, name: &str, changes: &[(&str, 
 impl Context {
     /// Writes the object that `edited` reads and changes, unless another write came between. One without a name was
     /// not there, and is created.
-    pub(super) async fn update<K, F>(&self, what: &str, name: &str, edited: impl Fn() -> F) -> Outcome<K>
+    pub(crate) async fn update<K, F>(&self, what: &str, name: &str, edited: impl Fn() -> F) -> Outcome<K>
     where
         K: Kind + Serialize,
         F: Future<Output = Outcome<K>>,

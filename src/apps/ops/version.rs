@@ -27,7 +27,7 @@ pub(crate) fn check<K: Kind>(ctx: &Context, object: &K) -> Outcome {
 }
 
 /// Deletes an object if it is there, unless it has another version.
-pub(super) async fn delete<K: Kind>(ctx: &Context, what: &str, name: &str, params: DeleteParams) -> Outcome {
+pub(crate) async fn delete<K: Kind>(ctx: &Context, what: &str, name: &str, params: DeleteParams) -> Outcome {
     let api = ctx.api::<K>();
     retry_on_conflict(what, || async {
         let mut params = params.clone();

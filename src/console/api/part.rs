@@ -23,8 +23,8 @@ pub struct Part {
     pub family: &'static str,
     /// Its endpoints. They need no cluster, so the OpenAPI document is made of them.
     pub endpoints: fn() -> Vec<Endpoint>,
-    /// Its pages in the dashboard: `pages.yaml` and templates.
-    pub pages: Option<&'static Folder>,
+    /// Its pages in the dashboard: folders with a `pages.yaml` and templates, whose names must differ.
+    pub pages: &'static [Folder],
     /// Starts what they need. It waits for nothing.
     pub start: fn(Host<'_>) -> anyhow::Result<Running>,
 }

@@ -48,14 +48,19 @@ impl Catalogue {
                 if name.ends_with(".yaml") {
                     pages.extend(declared(section, &text).with_context(|| format!("{}/{name}", folder.0))?);
                 } else {
-                    templates.add_template_owned(format!("{section}/{name}"), text)?;
+                    let name = format!("{section}/{name}");
+                    anyhow::ensure!(templates.get_template(&name).is_err(), "two templates are called {name}");
+                    templates.add_template_owned(name, text)?;
                 }
             }
         }
         for page in &pages {
             templates.get_template(&page.template)?;
         }
-        pages.sort_by_key(|page| page.path.split('/').filter_map(placeholder).count());
+        pages.sort_by_cached_key(|page| {
+            let is_parameter = Vec::from_iter(page.path.split('/').map(|segment| placeholder(segment).is_some()));
+            (is_parameter.iter().filter(|it| **it).count(), is_parameter)
+        });
         let mut assets = files(&VENDOR)?;
         assets.extend(files(&ASSETS)?);
         let hash = assets.values().fold(Sha256::new(), |hash, text| hash.chain_update(text)).finalize();

@@ -23,7 +23,7 @@ static PAGES: Folder = ("src/console/server/pages", include_dir!("$CARGO_MANIFES
 
 /// The pages of a console with these parts.
 pub fn sections<'a>(parts: impl IntoIterator<Item = &'a Part>) -> Vec<Section> {
-    let of_parts = parts.into_iter().filter_map(|part| Some((part.family, part.pages?)));
+    let of_parts = parts.into_iter().flat_map(|part| part.pages.iter().map(|folder| (part.family, folder)));
     [(OWN, &PAGES)].into_iter().chain(of_parts).collect()
 }
 

@@ -4,7 +4,10 @@ use std::io::{Seek as _, Write as _};
 use std::time::Duration;
 
 use bko_apps::api::Backend;
-use bko_apps::ops::{Cause, Context, Deploy, Order};
+use bko_apps::deploy::ops::cause::Cause;
+use bko_apps::deploy::ops::deploy::Deploy;
+use bko_apps::deploy::ops::order::Order;
+use bko_apps::ops::Context;
 use bko_apps_core::api::{API_VERSION, Blob, Source, label};
 use bko_apps_core::config::Config;
 use bko_apps_core::settings_file;
@@ -17,12 +20,11 @@ use kube::api::ObjectMeta;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::api;
 use super::obstacles::Watched;
 use super::scratch::Scratch;
 use super::sources::{self, Files};
 use super::trial::{Trial, persist};
-use super::{Outcome, database, policies, rehearsal, volume, web};
+use super::{Outcome, api, database, policies, rehearsal, volume, web};
 
 pub(super) struct App<'a> {
     pub(super) trial: &'a Trial<'a>,

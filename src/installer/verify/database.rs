@@ -1,9 +1,9 @@
 //! The scratch app's database: a row goes in, and comes back from a backup. Shell.
 
-use bko_apps::ops::Order;
-use bko_apps::ops::addons::backups::Restore;
-use bko_apps::ops::addons::server::Server;
-use bko_apps::ops::addons::spec::Wanted;
+use bko_apps::data::ops::addons::backups::Restore;
+use bko_apps::data::ops::addons::server::Server;
+use bko_apps::data::ops::addons::spec::Wanted;
+use bko_apps::deploy::ops::order::Order;
 use bko_apps_core::api::{PostgresSpec, label};
 use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_apps_core::config::Config;
@@ -14,11 +14,10 @@ use bko_base::error::failed;
 use bko_workload::fields::MetadataExt as _;
 use serde_json::Map;
 
-use super::api;
 use super::app::App;
 use super::obstacles::Watched;
 use super::trial::{POLICY_TIMEOUT, persist};
-use super::{Outcome, unavailable};
+use super::{Outcome, api, unavailable};
 
 pub(super) const DATABASE: &str = "db";
 const COPY: &str = "copy";

@@ -1,6 +1,6 @@
 //! Whether the network keeps the scratch app and a stranger apart. Only pods of this run are dialled. Shell.
 
-use bko_apps::ops::addons::server::Server;
+use bko_apps::data::ops::addons::server::Server;
 use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_apps_data_core::postgres;
 use bko_base::error::failed;
@@ -13,13 +13,12 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Probe, TCPSocketAction
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 
-use super::Outcome;
-use super::api;
 use super::app::App;
 use super::database::DATABASE;
 use super::obstacles::Watched;
 use super::sources::{PORT, PROBE};
 use super::trial::{POLICY_TIMEOUT, persist};
+use super::{Outcome, api};
 
 const STEP: &str = "policies";
 const STRANGER: &str = "stranger";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_apps::ops::Cause;
+use bko_apps::deploy::ops::cause::Cause;
 use bko_apps_core::api::{READY, Rehearsal, RehearsalPhase, label};
 use bko_base::condition;
 use bko_base::error::failed;

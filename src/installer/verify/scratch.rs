@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
-use bko_apps::ops::lifecycle;
+use bko_apps::projects::ops::lifecycle;
 use bko_apps_core::project;
 use bko_apps_core::scratch::{self as scratch_app, ID_BYTES};
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};

@@ -1,14 +1,13 @@
 //! Gives the scratch app a volume, writes a file to it, and backs it up. Shell.
 
-use bko_apps::ops::Order;
+use bko_apps::deploy::ops::order::Order;
 use bko_apps_data_core::dump::PROVED;
 use bko_base::error::failed;
 use bko_workload::fields::MetadataExt as _;
 use serde_json::{Value, json};
 
-use super::api;
 use super::app::App;
-use super::{Outcome, sources, unavailable};
+use super::{Outcome, api, sources, unavailable};
 
 const STEP: &str = "volume";
 const VOLUME: &str = "files";

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use bko_apps::ops::domains::trouble;
+use bko_apps::routing::ops::domains::trouble;
 use bko_apps_core::api::{CertificateState, Issuer};
 use bko_apps_core::config::{NAMESPACE, RoutingMode};
 use bko_apps_core::edge::AUTHORITY_SECRET;

@@ -9,7 +9,7 @@ mod world;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_apps::ops::drains::{self, NewDrain};
+use bko_apps::logs::ops::drains::{self, NewDrain};
 use bko_apps_core::project::{self, FORWARDER};
 use bko_testkit::receivers::{Https, Mode};
 use bko_testkit::{Cluster, Part, Test, eventually, test};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use bko_apps::data::ops::addons::{self, listing};
 use bko_apps::ops::Context;
-use bko_apps::ops::addons::{self, listing};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::{self, Config};
 use bko_apps_data_core::dump::{self, About, Proof};

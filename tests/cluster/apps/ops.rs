@@ -3,7 +3,12 @@
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Result, anyhow, ensure};
-use bko_apps::ops::{Change, Context, Deploy, Event, Outcome, Rollback, config, inspect, lifecycle};
+use bko_apps::deploy::ops::change::Change;
+use bko_apps::deploy::ops::deploy::Deploy;
+use bko_apps::deploy::ops::rollback::Rollback;
+use bko_apps::ops::{Context, Event, Outcome};
+use bko_apps::projects::ops::{inspect, lifecycle};
+use bko_apps::settings::ops::config;
 use bko_apps_core::rollback::ConfigChoice;
 use bko_testkit::{Cluster, Test, test};
 

@@ -12,22 +12,23 @@ use serde::de::IgnoredAny;
 
 use super::{Backend, Connection};
 use crate::api::wire::{
-    AccessMode, AddedDomains, AppExposure, BackupRequest, ConfigVars, DeletedVolume, Destruction, ExposureChange,
-    Maintenance, NewDomains, NewProject, NewResource, NewVolume, Project, ReleaseDetail, RemovedDomains,
-    ResourceDeletion, RootConsent, RootEffect, VolumeSize,
+    AccessMode, AddedDomains, AppExposure, ConfigVars, DeletedVolume, Destruction, ExposureChange, Maintenance,
+    NewDomains, NewProject, NewVolume, Project, ReleaseDetail, RemovedDomains, RootConsent, RootEffect, VolumeSize,
 };
-use crate::ops::addons::Resource;
-use crate::ops::addons::backups::Restore;
-use crate::ops::addons::spec::Wanted;
-use crate::ops::data::Data;
-use crate::ops::domains::{self, Certificate};
-use crate::ops::drains::{self, Drain, Drains, NewDrain};
-use crate::ops::inspect::{Info, Types};
-use crate::ops::instances::Instances;
-use crate::ops::kept::{KeptProject, Remains};
-use crate::ops::lifecycle::Created;
-use crate::ops::root::Effect;
-use crate::ops::{BackupSettings, Outcome, usage, volumes};
+use crate::data::ops::addons::Resource;
+use crate::data::ops::addons::backups::Restore;
+use crate::data::ops::addons::spec::Wanted;
+use crate::data::ops::data::{BackupSettings, Data};
+use crate::data::ops::volumes;
+use crate::data::wire::{BackupRequest, NewResource, ResourceDeletion};
+use crate::logs::ops::drains::{self, Drain, Drains, NewDrain};
+use crate::ops::{Outcome, usage};
+use crate::processes::ops::instances::Instances;
+use crate::projects::ops::inspect::{Info, Types};
+use crate::projects::ops::kept::{KeptProject, Remains};
+use crate::projects::ops::lifecycle::Created;
+use crate::projects::ops::root::Effect;
+use crate::routing::ops::domains::{self, Certificate};
 
 impl Connection {
     /// The projects that the caller may view.

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::Backend;
 use crate::api::feed::KEEP_ALIVE;
-use crate::api::wire::Item;
+use crate::logs::wire::Item;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, because, failed, instant};
 
 /// How long a stream that was cut is asked for again.

@@ -6,9 +6,11 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::Backend;
 use super::follower::Follower;
-use crate::api::wire::{BuildLogQuery, Item, Line, LogsQuery, StoredLogSearch};
-use crate::ops::logs::{Entry, Query};
-use crate::ops::{Event, Outcome, Report, Submitted, failed};
+use crate::deploy::ops::follow::Report;
+use crate::deploy::ops::order::Submitted;
+use crate::logs::ops::logs::{Entry, Query};
+use crate::logs::wire::{BuildLogQuery, Item, Line, LogsQuery, StoredLogSearch};
+use crate::ops::{Event, Outcome, failed};
 
 /// As a `tail`: more than a console holds.
 const ALL: u32 = 1_000_000;

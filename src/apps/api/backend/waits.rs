@@ -11,11 +11,11 @@ use bko_apps_data_core::postgres::upgrade::{self, Stage};
 use bko_base::error::not_ready;
 
 use super::Backend;
-use crate::api::wire::BackupRequest;
-use crate::ops::addons::{self, Resource};
-use crate::ops::data::{self, Data};
-use crate::ops::domains::{self, is_refused, is_secure, trouble};
+use crate::data::ops::addons::{self, Resource};
+use crate::data::ops::data::{self, Data};
+use crate::data::wire::BackupRequest;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
+use crate::routing::ops::domains::{self, is_refused, is_secure, trouble};
 
 /// What one look at an add-on has shown.
 enum Look<T> {

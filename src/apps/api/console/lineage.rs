@@ -13,7 +13,8 @@ use kube::{Client, ResourceExt as _};
 use tokio::sync::OnceCell;
 
 use super::{Watched, parent};
-use crate::ops::{Context, Outcome, kept};
+use crate::ops::{Context, Outcome};
+use crate::projects::ops::kept;
 
 pub(super) struct Lineage {
     /// A cache may still hold the app before the present one.

@@ -5,8 +5,8 @@ use clap::Args;
 use serde_json::json;
 
 use super::kind::{Kind, NameArgs};
-use crate::cli::terminal::confirm;
 use crate::ops::Outcome;
+use crate::processes::cli::terminal::confirm;
 
 const CONTENT: &str = "with its apps, config vars, volumes, images and caches";
 

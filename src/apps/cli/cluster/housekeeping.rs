@@ -17,10 +17,10 @@ use kube::{Api, ResourceExt as _};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::backup::orphans::{self, Orphan};
-use crate::ops::kept::original_creation;
-use crate::ops::safety::Objects;
+use crate::cluster_backup::orphans::{self, Orphan};
+use crate::data::ops::safety::Objects;
 use crate::ops::{Outcome, ask};
+use crate::projects::ops::kept::original_creation;
 
 /// From this age on, a build probably lacks security fixes of its base images.
 const OLD_BUILD: SignedDuration = SignedDuration::from_hours(90 * 24);

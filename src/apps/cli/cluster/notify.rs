@@ -20,8 +20,8 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 pub(crate) use self::health::health;
-use crate::ops::health::ControllerState;
 use crate::ops::{Outcome, POLL_INTERVAL, ask, failed, instant, usage};
+use crate::projects::ops::health::ControllerState;
 
 /// A new leader may have to outwait an attempt of the one before it, and then makes its own.
 const TIMEOUT: Duration = Duration::from_secs(75);

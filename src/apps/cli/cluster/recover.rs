@@ -14,8 +14,8 @@ use clap::{Args, Subcommand};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
-use crate::backup::import::Importer;
-use crate::backup::inventory::{self, Stored};
+use crate::cluster_backup::import::Importer;
+use crate::cluster_backup::inventory::{self, Stored};
 use crate::ops::update::annotate_app;
 use crate::ops::{Outcome, ask};
 

@@ -6,7 +6,7 @@ use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
 
 use crate::api::Connection;
-use crate::ops::usage_report::{ClusterUsage, UsageAmounts, UsageTotal};
+use crate::monitoring::ops::usage_report::{ClusterUsage, UsageAmounts, UsageTotal};
 use crate::ops::{Outcome, settings};
 
 #[derive(Args)]

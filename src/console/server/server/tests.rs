@@ -17,7 +17,7 @@ use super::*;
 
 const TOKEN: &str = "the admin token of these tests";
 const PART: Part =
-    Part { family: "played", endpoints: played, pages: None, start: |_| Ok(Running::new(AtomicUsize::new(0))) };
+    Part { family: "played", endpoints: played, pages: &[], start: |_| Ok(Running::new(AtomicUsize::new(0))) };
 
 fn played() -> Vec<Endpoint> {
     let route = |method, path, id| Route::new(method, path, id, Need::Project(Right::Change), "");

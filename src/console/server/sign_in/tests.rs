@@ -31,7 +31,7 @@ fn console() -> Started {
     let settings = Settings::parse(r#"{"url": "https://shpyrd.test", "passwords": true, "parts": {"played": {}}}"#);
     let config = Config { settings: settings.unwrap(), key: vec![7; 32], database_url_file: None };
     let part = Part {
-        pages: None,
+        pages: &[],
         family: "played",
         endpoints: Vec::new,
         start: |_| Ok(Running { sites: Some(Arc::new(Shop)), ..Running::new(()) }),

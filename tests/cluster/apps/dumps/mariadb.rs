@@ -5,8 +5,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bko_apps::ops::addons::import::{Dump, HEARTBEAT, LOAD_MARIADB};
-use bko_apps::ops::addons::server::EXPORT_MARIADB;
+use bko_apps::data::ops::addons::import::{Dump, HEARTBEAT, LOAD_MARIADB};
+use bko_apps::data::ops::addons::server::EXPORT_MARIADB;
 use bko_apps_data_core::mariadb::{DUMP_ARGUMENTS, FROM_BROKEN_VIEWS, START};
 use bko_testkit::process::{self, Process};
 use bko_testkit::{Cluster, DEADLINE, eventually};

@@ -11,13 +11,17 @@ use futures::StreamExt as _;
 use tokio_util::io::ReaderStream;
 
 use crate::api::Backend;
-use crate::api::wire::no_cache::{DeployOptions, RedeployOptions};
-use crate::api::wire::{
-    Cancelled, ConfigChange, DataRollback, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Promote,
-    Redeploy, Resize, Restart, Rollback, Scale, StoredSource,
+use crate::api::wire::{Cancelled, StoredSource};
+use crate::data::wire::{Detachment, NewBinding};
+use crate::deploy::ops::deploy::{Checked, Deploy};
+use crate::deploy::ops::order::{Order, Submitted};
+use crate::deploy::wire::changes::{
+    ConfigChange, DataRollback, DeployQuery, Deployment, LONGEST_TEXT, Promote, Redeploy, Resize, Restart, Rollback,
+    Scale,
 };
-use crate::ops::rehearse::RehearsalRequest;
-use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
+use crate::deploy::wire::no_cache::{DeployOptions, RedeployOptions};
+use crate::ops::Outcome;
+use crate::rehearsals::ops::rehearse::RehearsalRequest;
 
 impl Backend {
     /// Fails as the deploy would, and writes nothing.

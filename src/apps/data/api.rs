@@ -1,0 +1,5 @@
+//! The endpoints of add-ons and volumes.
+
+pub(crate) mod addons;
+pub(crate) mod data;
+pub(crate) mod restore_points;

@@ -1,0 +1,8 @@
+//! The verbs of add-ons and volumes.
+
+pub(crate) mod addons;
+pub(crate) mod data;
+pub(crate) mod download;
+pub(crate) mod safety;
+pub(crate) mod tunnel;
+pub(crate) mod volumes;

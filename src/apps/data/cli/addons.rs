@@ -1,0 +1,274 @@
+//! What the verbs of all add-ons share, and `app attach` and `detach`. Shell.
+
+pub(crate) mod bucket;
+mod disagreement;
+mod export;
+mod import;
+pub(crate) mod mariadb;
+pub(crate) mod postgres;
+pub(crate) mod redis;
+pub(crate) mod shown;
+pub(crate) mod switch;
+mod upgrade;
+
+use std::time::Duration;
+
+use bko_apps_core::api::RedisSpec;
+use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::redis::version;
+use bko_runtime::duration::at_most_an_hour;
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::data::AcceptArgs;
+use crate::api::Backend;
+use crate::cli::session::Cli;
+use crate::data::ops::addons::Resource;
+use crate::data::ops::addons::spec::Wanted;
+use crate::deploy::cli::follow::ChangeArgs;
+use crate::deploy::ops::order::Order;
+use crate::ops::{Outcome, failed, instant, usage};
+use crate::processes::cli::{remote, terminal};
+use crate::processes::wire::CommandStart;
+use crate::projects::cli::health::warn_if_stale;
+
+#[derive(Subcommand)]
+pub(crate) enum SharedVerb {
+    /// List the app's add-ons of this kind
+    List,
+    /// Show an add-on's state, settings and variable names
+    Info {
+        /// The add-on's name
+        name: String,
+    },
+    /// Delete an add-on that is not attached, and keep its data
+    Delete {
+        /// The add-on's name
+        name: String,
+        /// Delete the add-on's data too
+        #[arg(long)]
+        delete_data: bool,
+        /// Confirm the deletion of data by repeating the add-on's name, instead of at a prompt
+        #[arg(long, value_name = "NAME")]
+        confirm: Option<String>,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Start an add-on empty after its disk was lost or its restore failed, so that the app can start
+    AcceptEmpty(AcceptArgs),
+}
+
+#[derive(Args)]
+pub(crate) struct WaitArgs {
+    /// Return as soon as the request is submitted
+    #[arg(long)]
+    pub(crate) no_wait: bool,
+    /// How long to wait, not counting the time that a backup or a restore is running
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = at_most_an_hour)]
+    pub(crate) timeout: Duration,
+}
+
+#[derive(Args)]
+struct ServerArgs {
+    /// The add-on's name
+    name: String,
+    /// A size from the catalog, or `default`
+    #[arg(long)]
+    size: Option<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct ClientArgs {
+    /// The add-on's name
+    name: String,
+    /// Arguments to pass to the client
+    #[arg(value_name = "ARGS", last = true)]
+    arguments: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct BindingArgs {
+    /// The name of a database, Redis or bucket in the project
+    name: String,
+    /// postgres, mariadb, redis or bucket, if several add-ons have that name
+    #[arg(long)]
+    kind: Option<AddonKind>,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+impl SharedVerb {
+    async fn run(self, cli: &Cli, kind: AddonKind) -> Outcome {
+        match self {
+            Self::AcceptEmpty(args) => args.run(cli, kind.into()).await,
+            Self::List => {
+                let app = cli.open().await?;
+                warn_if_stale(&app).await;
+                let all = Vec::from_iter(app.addons().await?.into_iter().filter(|one| one.kind == kind));
+                cli.print(&all, &shown::list(&all))
+            }
+            Self::Info { name } => {
+                let app = cli.open().await?;
+                warn_if_stale(&app).await;
+                show(cli, &app.addon(kind, &name).await?)
+            }
+            Self::Delete { name, delete_data, confirm, wait } => {
+                let app = cli.open().await?;
+                let addon = app.addon(kind, &name).await?;
+                if delete_data && !addon.attached {
+                    let lost = format!("{kind} {name} with its data");
+                    terminal::confirm("deleting data", &lost, &name, confirm.as_deref())?;
+                }
+                app.delete_addon(kind, &name, delete_data).await?;
+                if !wait.no_wait {
+                    app.until_gone(kind, &name, wait.timeout).await?;
+                }
+                let json = json!({"kind": kind, "name": name, "dataDeleted": delete_data});
+                cli.show(&json, &shown::deleted(&addon, delete_data, !wait.no_wait))
+            }
+        }
+    }
+}
+
+fn show(cli: &Cli, addon: &Resource) -> Outcome {
+    cli.print(addon, &shown::one(addon))
+}
+
+impl WaitArgs {
+    async fn create(&self, cli: &Cli, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome {
+        let app = &cli.open().await?;
+        self.show_ready(cli, app, app.create_addon(kind, name, wanted).await?).await
+    }
+
+    async fn update(&self, cli: &Cli, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome {
+        if wanted.is_empty() {
+            let hint = format!("see `bko-install app {} update --help`", kind.verb());
+            return Err(usage("no setting was specified").hint(hint));
+        }
+        let app = &cli.open().await?;
+        let awaits_size = wanted.spec.contains_key("size") && !self.no_wait;
+        let sets_browsers = wanted.spec.contains_key("browsers");
+        let sets_version = kind == AddonKind::Redis && wanted.spec.contains_key("version");
+        let old = if sets_browsers || sets_version { Some(app.addon(kind, name).await?) } else { None };
+        let new = app.update_addon(kind, name, wanted).await?;
+        let stored = old.as_ref().filter(|_| sets_version);
+        if let Some(warning) = stored.and_then(|old| older_store(name, &old.spec_as(), &new.spec_as())) {
+            cli.say(&format!("warning: {warning}"));
+        }
+        let old = old.filter(|old| sets_browsers && old.attached);
+        let news = old.and_then(|old| bucket::news(&old.spec, &new.spec, app.name()));
+        if awaits_size && let Some(why) = shown::refused_size(&app.until_ready(kind, name, self.timeout).await?) {
+            return Err(crate::ops::refused(why).hint("choose a smaller size, or `default`"));
+        }
+        self.show_ready(cli, app, new).await?;
+        news.iter().for_each(|news| cli.say(news));
+        Ok(())
+    }
+
+    async fn show_ready(&self, cli: &Cli, app: &Backend, addon: Resource) -> Outcome {
+        let addon = if self.no_wait { addon } else { app.until_ready(addon.kind, &addon.name, self.timeout).await? };
+        show(cli, &addon)
+    }
+}
+
+/// The warning for a store with a disk that goes to an older version. It is not refused: the file stays as it is.
+fn older_store(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
+    let (from, to) = (version(old).parse::<u32>().ok()?, version(new).parse::<u32>().ok()?);
+    (old.persistent && to < from).then(|| {
+        format!(
+            "version {to} may be unable to read data stored by {from}. In that case Redis is Crashing and keeps \
+                 its data file until you run `bko-install app redis update {name} --version {from}`"
+        )
+    })
+}
+
+impl ClientArgs {
+    /// Returns the client's exit code.
+    async fn run(self, cli: &Cli, kind: AddonKind) -> Outcome<u8> {
+        let call = cli.open().await?.call("openClient", &[kind.name(), &self.name])?;
+        let start =
+            CommandStart { command: self.arguments, input: terminal::detect(!cli.json), ..CommandStart::default() };
+        let end = remote::run(cli, call, start, None).await?;
+        remote::conclude(cli, &end, json!({"kind": kind, "name": self.name}))
+    }
+}
+
+impl BindingArgs {
+    pub(crate) async fn attach(self, cli: &Cli, prefix: Option<String>, replace: Option<String>) -> Outcome {
+        let app = &cli.open().await?;
+        let (kind, name) = (kind_of(app, &self.name, self.kind, "exists", Resource::exists).await?, self.name.clone());
+        let (said, order) = match replace {
+            Some(old) => (
+                format!("Attached {kind} {name} in place of {old}, {}", switch::KEPT),
+                Order::Replace { kind, name, old },
+            ),
+            None => (format!("Attached {kind} {name}"), Order::Attach(kind, name, prefix)),
+        };
+        self.submit(cli, app, order, said).await
+    }
+
+    pub(crate) async fn detach(self, cli: &Cli) -> Outcome {
+        let app = &cli.open().await?;
+        let kind = kind_of(app, &self.name, self.kind, "is attached", |one| one.attached).await?;
+        let said = format!("Detached {kind} {}. The add-on keeps running, and keeps its data", self.name);
+        self.submit(cli, app, Order::Detach(kind, self.name.clone()), said).await
+    }
+
+    async fn submit(&self, cli: &Cli, app: &Backend, order: Order, said: String) -> Outcome {
+        let said = disagreement::after(app, &order, said);
+        self.change.submit(cli, app, order, instant(), Some(&said)).await
+    }
+}
+
+/// The kind that was given, or else that of the one add-on of this name that fits.
+pub(crate) async fn kind_of(
+    app: &Backend,
+    name: &str,
+    given: Option<AddonKind>,
+    that: &str,
+    fits: fn(&Resource) -> bool,
+) -> Outcome<AddonKind> {
+    if let Some(kind) = given {
+        return Ok(kind);
+    }
+    match Vec::from_iter(app.addons().await?.iter().filter(|one| one.name == name && fits(one)))[..] {
+        [only] => Ok(only.kind),
+        [] if that == "exists" => Err(failed(format!("no add-on \"{name}\" {that}")).hint(missing_hint(name))),
+        [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("list the add-ons with `bko-install app info`")),
+        _ => Err(usage(format!("several add-ons are named \"{name}\"")).hint("pass --kind")),
+    }
+}
+
+fn missing_hint(name: &str) -> String {
+    format!(
+        "list the add-ons with `bko-install app info`, or create a database with `bko-install app pg create {name}`"
+    )
+}
+
+/// `-V` for a verb whose `--version` is the add-on's version.
+fn short_version_flag() -> clap::Arg {
+    clap::Arg::new("program_version").short('V').action(clap::ArgAction::Version).help("Print version")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_addon_names_the_verb_that_makes_a_database() {
+        assert!(missing_hint("db").contains("`bko-install app pg create db`"));
+    }
+
+    #[test]
+    fn only_an_older_version_on_a_disk_is_warned_of() {
+        let warning = |persistent, from: &str, to: Option<&str>| {
+            let old = RedisSpec { persistent, version: Some(from.into()), ..RedisSpec::default() };
+            older_store("queue", &old, &RedisSpec { version: to.map(Into::into), ..old.clone() })
+        };
+        assert!(warning(true, "9", Some("8")).unwrap().ends_with("`bko-install app redis update queue --version 9`"));
+        assert!(warning(true, "10", None).unwrap().starts_with("version 8 may be unable to read data stored by 10"));
+        for (persistent, from, to) in [(false, "9", "8"), (true, "9", "10"), (true, "9", "9")] {
+            assert_eq!(warning(persistent, from, Some(to)), None);
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! `app bucket`. Shell.
+
+use bko_apps_core::api::ObjectBucketSpec;
+use bko_apps_core::bindings::AddonKind::ObjectBucket;
+use bko_apps_core::quantity;
+use clap::{Args, Subcommand};
+use serde_json::{Map, Value};
+
+use super::{SharedVerb, WaitArgs};
+use crate::cli::session::Cli;
+use crate::data::cli::data::{BackupFlags, DataVerb, FetchArgs, RestoreArgs};
+use crate::data::ops::addons::spec::Wanted;
+use crate::ops::Outcome;
+
+#[derive(Subcommand)]
+pub(crate) enum BucketVerb {
+    /// Create a bucket, and wait until it is ready
+    Create(Settings),
+    /// Change a bucket's quota, object expiry, browser access or backups
+    Update(Settings),
+    #[command(flatten)]
+    Data(DataVerb),
+    /// Create a new bucket from a backup
+    Restore(RestoreArgs),
+    /// Download one object from a backup to a file
+    Fetch(FetchArgs),
+    #[command(flatten)]
+    Shared(SharedVerb),
+}
+
+#[derive(Args)]
+pub(crate) struct Settings {
+    /// The bucket's name
+    name: String,
+    /// The bucket's maximum size, such as 10Gi
+    #[arg(long, value_name = "SIZE", value_parser = bytes)]
+    quota: Option<i64>,
+    /// Delete each object after this many days
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    retention_days: Option<i32>,
+    /// Let the app's own pages access the bucket through presigned URLs; the app gets the public endpoint as a variable
+    #[arg(long)]
+    browsers: bool,
+    /// Allow browser access from this origin: self, *, or a scheme with a host; repeatable
+    #[arg(long, value_name = "ORIGIN")]
+    origin: Vec<String>,
+    /// Turn off browser access for all origins
+    #[arg(long, conflicts_with_all = ["browsers", "origin"])]
+    no_browsers: bool,
+    #[command(flatten)]
+    backups: BackupFlags,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// A bare number is taken for a missing unit.
+fn bytes(text: &str) -> Result<i64, &'static str> {
+    let bytes = quantity::millis(text).and_then(|millis| i64::try_from(millis / 1000).ok());
+    bytes.filter(|bytes| *bytes >= 1 << 10).ok_or("expected a size of at least 1Ki, such as 10Gi")
+}
+
+impl Settings {
+    fn wanted(&self) -> Wanted {
+        let spec =
+            ObjectBucketSpec { max_bytes: self.quota, retention_days: self.retention_days, ..Default::default() };
+        let mut wanted = self.backups.with_spec(&spec);
+        let has_origins = !self.origin.is_empty();
+        if self.browsers || has_origins || self.no_browsers {
+            wanted.spec.insert("browsers".into(), (!self.no_browsers).then_some(true).into());
+            wanted.spec.insert("origins".into(), has_origins.then(|| self.origin.clone()).into());
+        }
+        wanted
+    }
+}
+
+impl BucketVerb {
+    pub(crate) async fn run(self, cli: &Cli) -> Outcome {
+        match self {
+            Self::Create(it) => it.wait.create(cli, ObjectBucket, &it.name, it.wanted()).await,
+            Self::Update(it) => it.wait.update(cli, ObjectBucket, &it.name, it.wanted()).await,
+            Self::Data(verb) => verb.run(cli, ObjectBucket.into()).await,
+            Self::Restore(args) => args.run(cli, ObjectBucket.into()).await,
+            Self::Fetch(args) => args.run(cli, ObjectBucket.into()).await,
+            Self::Shared(verb) => verb.run(cli, ObjectBucket).await,
+        }
+    }
+}
+
+/// What a change from one spec of an attached bucket to another does to its app.
+pub(super) fn news(old: &Map<String, Value>, new: &Map<String, Value>, app: &str) -> Option<String> {
+    let [was, is] = [old, new].map(|spec| spec.get("browsers").and_then(Value::as_bool).unwrap_or(false));
+    let verb = if is { "gets" } else { "loses" };
+    (was != is).then(|| {
+        format!(
+            "The app {verb} the public endpoint with a new release, which starts automatically if the app is \
+                 deployed. `bko-install app releases -a {app}` shows when it is live."
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_release_is_announced_only_when_the_public_endpoint_comes_or_goes() {
+        let (off, on) = (Map::new(), Map::from_iter([("browsers".to_owned(), json!(true))]));
+        assert!(news(&off, &on, "shop").unwrap().starts_with("The app gets the public endpoint with a new release"));
+        assert!(news(&on, &off, "shop").unwrap().starts_with("The app loses"));
+        assert_eq!([news(&on, &on, "shop"), news(&off, &off, "shop")], [None, None]);
+    }
+}

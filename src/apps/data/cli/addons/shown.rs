@@ -1,0 +1,118 @@
+//! Add-ons and backups as people read them. Shell, for the clock alone.
+
+use bko_apps_core::api::{AddonStatus, BucketStatus, DatabaseBackup, PostgresSpec, PostgresStatus, RedisSpec};
+use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::postgres::Provider;
+use bko_base::{condition, json, quantity, table};
+use serde_json::Value;
+
+use crate::cli::session::{age, cell};
+use crate::data::ops::addons::Resource;
+use crate::data::ops::addons::listing::{self, Restorable};
+use crate::projects::cli::inspect::fields;
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+fn bytes(count: i64) -> String {
+    quantity::size(count.try_into().unwrap_or(0))
+}
+
+/// What its condition `Backups` says.
+pub(super) fn schedule(addon: &Resource) -> Option<String> {
+    condition(addon, "Backups")
+}
+
+/// Why its list of backups may be out of date.
+pub(super) fn warning(addon: &Resource) -> Option<String> {
+    addon.status.get(listing::WARNING).map(text)
+}
+
+/// Why it does not run with the size that its spec names.
+pub(super) fn refused_size(addon: &Resource) -> Option<String> {
+    condition(addon, bko_apps_data_core::resize::SIZE_REFUSED)
+}
+
+/// The backup that it was made of, if any.
+pub(crate) fn origin(addon: &Resource) -> Option<String> {
+    condition(addon, "Restored")
+}
+
+/// The spans of time that a database can return to. Between two lies a gap.
+fn restorable(addon: &Resource) -> Option<String> {
+    let spans: Vec<Restorable> = json::from_value(addon.status.get(listing::RESTORABLE)?).ok()?;
+    let said = |Restorable { span, ongoing }: &Restorable| {
+        format!("from {} to {}{}", span.from, span.to, if *ongoing { " and continuing" } else { "" })
+    };
+    (!spans.is_empty()).then(|| Vec::from_iter(spans.iter().map(said)).join(", and after a gap "))
+}
+
+fn condition(addon: &Resource, type_: &str) -> Option<String> {
+    condition::find(&addon.status_as::<AddonStatus>().conditions, type_).map(|found| found.message.clone())
+}
+
+pub(super) fn list(all: &[Resource]) -> String {
+    let row = |one: &Resource| {
+        let (attached, age) = (if one.attached { "yes" } else { "no" }, age(one.created_at.as_ref()));
+        [one.name.clone(), one.phase.clone(), attached.into(), cell(one.endpoint.as_ref()), age]
+    };
+    table::plain(["NAME", "PHASE", "ATTACHED", "ENDPOINT", "AGE"], all.iter().map(row))
+}
+
+pub(super) fn one(addon: &Resource) -> String {
+    let PostgresStatus { provider, version, last_good_backup, .. } = addon.status_as();
+    let BucketStatus { bucket, bytes: size, objects, public_endpoint, origins, .. } = addon.status_as();
+    let settings = Vec::from_iter(addon.spec.iter().map(|(key, value)| format!("{key}: {}", text(value))));
+    let variables = match addon.attached {
+        true => addon.variables.join(", "),
+        false => format!("none; run `bko-install app attach {}`", addon.name),
+    };
+    let proved = last_good_backup.map_or("none".into(), |time| format!("{:.0}", time.0));
+    fields([
+        ("Name", Some(addon.name.clone())),
+        ("Phase", Some(format!("{}: {}", addon.phase, addon.message))),
+        ("Provider", provider),
+        ("Version", version),
+        ("Endpoint", addon.endpoint.clone()),
+        ("Bucket", bucket),
+        ("Browsers", public_endpoint),
+        ("Origins", (!origins.is_empty()).then(|| origins.join(", "))),
+        ("Holds", size.zip(objects).map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
+        ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
+        ("Refused", refused_size(addon)),
+        ("Restored", origin(addon)),
+        ("Shortfall", addon.shortfall()),
+        ("Upgrade", condition(addon, bko_apps_data_core::postgres::upgrade::CONDITION)),
+        ("Backups", schedule(addon)),
+        ("Last good", (addon.kind.is_database() || schedule(addon).is_some()).then_some(proved)),
+        ("Log", condition(addon, "Log")),
+        ("Restorable", restorable(addon)),
+        ("Warning", warning(addon)),
+        ("Variables", Some(variables)),
+    ])
+}
+
+pub(crate) fn backups(all: &[DatabaseBackup]) -> String {
+    let row = |one: &DatabaseBackup| {
+        let (size, age) = (cell(one.bytes.map(bytes)), age(one.started_at.as_ref()));
+        [one.name.clone(), one.phase.clone(), size, age, one.message.clone().unwrap_or_default()]
+    };
+    table::plain(["BACKUP", "PHASE", "SIZE", "AGE", "RESULT"], all.iter().map(row))
+}
+
+pub(super) fn deleted(addon: &Resource, with_data: bool, is_gone: bool) -> String {
+    let Resource { kind, name, .. } = addon;
+    let (done, verb) = (if is_gone { "Deleted" } else { "Deleting" }, kind.verb());
+    let is_cache = *kind == AddonKind::Redis && !addon.spec_as::<RedisSpec>().persistent;
+    match Provider::named(addon.spec_as::<PostgresSpec>().provider.as_deref()) {
+        Some(Provider::External) => {
+            format!("{done} {kind} {name}. The external database and its data were not deleted.")
+        }
+        _ if with_data || is_cache => format!("{done} {kind} {name}, with its data."),
+        _ => format!(
+            "{done} {kind} {name}. Its data is kept; to get it back, run `bko-install app {verb} create {name}` \
+                 with the same settings."
+        ),
+    }
+}

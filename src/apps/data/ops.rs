@@ -1,0 +1,10 @@
+//! The operations of add-ons and volumes, which the endpoints call.
+
+pub(crate) mod addons;
+pub(crate) mod bindings;
+pub(crate) mod data;
+pub(crate) mod disk_limit;
+pub(crate) mod restore_points;
+pub(crate) mod safety;
+pub(crate) mod switches;
+pub(crate) mod volumes;

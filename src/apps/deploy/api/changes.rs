@@ -1,0 +1,210 @@
+//! Sources, and what leads to a release. A change is answered once it is written.
+
+use axum::body::Body;
+use axum::http::Method;
+use axum::http::header::CONTENT_LENGTH;
+use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_apps_core::settings_file;
+
+use crate::api::console::open;
+use crate::api::routes::{Events, change, read, waits};
+use crate::api::wire::{Cancelled, Reported, StoredSource, Wait};
+use crate::deploy::ops::deploy::{Checked, Deploy, Settings};
+use crate::deploy::ops::hidden::{self, Listing};
+use crate::deploy::ops::order::{Order, Submitted};
+use crate::deploy::ops::store::streams::relayed;
+use crate::deploy::ops::store::{LARGEST_SOURCE, Sources};
+use crate::deploy::wire::changes::{
+    ConfigChange, DeployQuery, Deployment, Resize, Restart, Rollback, Scale, check_sha256, check_text,
+};
+use crate::deploy::wire::no_cache::{DeployOptions, RedeployOptions};
+use crate::ops::{Context, Outcome, because, usage};
+use crate::rehearsals::ops::rehearse::RehearsalRequest;
+
+type Answer = Outcome<Reported<Submitted>>;
+
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    const SOURCE: &str = "/api/sources/{project}/{sha256}";
+    const SECRETS: &str = "/api/projects/{project}/secrets";
+    let developer = Need::Project(Right::Change);
+    let post = |path, id, label, summary| change(Method::POST, path, id, label, summary).versioned();
+    let checks = "Validates a deploy before its source is packed, without changing anything.";
+    let deploys = "Deploys a source archive, a Git repository, a prebuilt image, or processes with their own images.";
+    let rehearses = "Builds and rehearses a deploy, without releasing it.";
+    let sets = "Sets and unsets config vars, in one release.";
+    let uploads = "Uploads a gzipped tar archive of up to 512 MiB.";
+    let redeploys = "Creates a new release with the same content.";
+    let rolls_back = "Rolls back to an earlier release.";
+    vec![
+        Route::new(Method::GET, SOURCE, "getSource", developer, "Checks whether a project has uploaded an archive.")
+            .gives(answers!(has_source)),
+        change(Method::PUT, SOURCE, "putSource", "Upload a source", uploads).uploads(answers!(upload, body)),
+        Route::new(Method::POST, "/api/projects/{project}/deploy/check", "checkDeploy", developer, checks)
+            .with_query::<DeployQuery>()
+            .takes(answers!(check, body)),
+        post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys)
+            .with_query::<DeployOptions>()
+            .takes(answers!(deploy, body)),
+        post("/api/projects/{project}/rehearse", "rehearse", "Rehearse", rehearses)
+            .with_query::<DeployQuery>()
+            .takes(answers!(rehearse, body)),
+        post("/api/projects/{project}/redeploy", "redeploy", "Deploy again", redeploys).takes(answers!(redeploy, body)),
+        post("/api/projects/{project}/restart", "restart", "Restart", "Restarts all instances of the live release.")
+            .takes(answers!(restart, body)),
+        post("/api/projects/{project}/rollback", "rollback", "Roll back", rolls_back).takes(answers!(rollback, body)),
+        post("/api/projects/{project}/scale", "scale", "Scale", "Sets the number of instances of process types.")
+            .takes(answers!(scale, body)),
+        post(
+            "/api/projects/{project}/resize",
+            "resize",
+            "Resize instances",
+            "Sets the instance size of process types.",
+        )
+        .takes(answers!(resize, body)),
+        post(
+            "/api/projects/{project}/cancel",
+            "cancel",
+            "Cancel a deploy",
+            "Cancels the build or release that is in progress.",
+        )
+        .with_query::<Wait>()
+        .gives(answers!(cancel)),
+        read(SECRETS, "listConfigVars", "Lists the names of config vars.").gives(answers!(config_vars)),
+        change(Method::PUT, SECRETS, "changeConfigVars", "Change config vars", sets)
+            .versioned()
+            .takes(answers!(configure, body)),
+    ]
+}
+
+pub(crate) async fn submit(call: &Call, order: Order, note: Option<String>) -> Answer {
+    submit_with(call, order, note, false).await
+}
+
+async fn submit_with(call: &Call, order: Order, note: Option<String>, no_cache: bool) -> Answer {
+    check_text("note", note.as_ref())?;
+    let events = Events::default();
+    let mut ctx = open(call, events.sink()).await?;
+    match &order {
+        // `If-Match` is of the config vars, and not of the App.
+        Order::Config { .. } => ctx = ctx.based_on(None),
+        Order::Deploy(deploy) => require_archive(&ctx, deploy).await?,
+        _ => {}
+    }
+    Ok(events.with(order.submit_with(&ctx, note, no_cache).await?))
+}
+
+async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {
+    if let Some(blob) = deploy.source.as_ref().and_then(|source| source.blob.as_ref()) {
+        sources(ctx).await?.require(&blob.sha256).await?;
+    }
+    Ok(())
+}
+
+async fn check(call: Call, body: Deployment) -> Outcome<Checked> {
+    permitted(&call, call.query()?, body).await?.check(&open(&call, drop).await?).await
+}
+
+async fn deploy(call: Call, body: Deployment) -> Answer {
+    let DeployOptions { settings_from_source, no_cache } = call.query()?;
+    let (deploy, note) = whole(&call, DeployQuery { settings_from_source }, body).await?;
+    submit_with(&call, Order::Deploy(Box::new(deploy)), note, no_cache == Some(true)).await
+}
+
+async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
+    let (deploy, note) = whole(&call, call.query()?, body).await?;
+    check_text("note", note.as_ref())?;
+    let ctx = open(&call, drop).await?;
+    require_archive(&ctx, &deploy).await?;
+    crate::rehearsals::ops::rehearse::submit(&ctx, deploy, note).await
+}
+
+/// A deploy that names what it is of, and its note.
+async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
+    let names_nothing = body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none();
+    let note = body.note.take();
+    let deploy = permitted(call, query, body).await?;
+    // Only settings in which every process has its own image are read as neither an image nor a source.
+    if names_nothing && (deploy.image.is_some() || deploy.source.is_some()) {
+        return Err(
+            usage("expected one of image, git and blob").hint("or send settings in which every process has an image")
+        );
+    }
+    Ok((deploy, note))
+}
+
+/// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.
+pub(crate) async fn permitted(call: &Call, query: DeployQuery, body: Deployment) -> Outcome<Deploy> {
+    let DeployQuery { settings_from_source } = query;
+    let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
+    let mut deploy = Deploy { settings_from_source, may_not_set_access, ..body.read()? };
+    if may_not_set_access
+        && let Some(Settings { place, spec }) = &mut deploy.settings
+        && let Some(wanted) = spec.access.take()
+    {
+        settings_file::check_access(place, crate::routing::ops::access::get(&open(call, drop).await?).await?, wanted)?;
+    }
+    Ok(deploy)
+}
+
+async fn redeploy(call: Call, body: RedeployOptions) -> Answer {
+    submit_with(&call, Order::Redeploy { rebuild: body.rebuild || body.no_cache }, body.note, body.no_cache).await
+}
+
+async fn restart(call: Call, body: Restart) -> Answer {
+    submit(&call, Order::Restart, body.note).await
+}
+
+async fn rollback(call: Call, Rollback { release, images, config, note }: Rollback) -> Answer {
+    submit(&call, Order::Rollback(crate::deploy::ops::rollback::Rollback { release, images, config }), note).await
+}
+
+async fn scale(call: Call, body: Scale) -> Answer {
+    submit(&call, body.order()?, body.note).await
+}
+
+async fn resize(call: Call, body: Resize) -> Answer {
+    submit(&call, body.order()?, body.note).await
+}
+
+async fn configure(call: Call, body: ConfigChange) -> Answer {
+    submit(&call, Order::Config { changes: body.changes()?, if_match: call.version() }, body.note).await
+}
+
+async fn config_vars(call: Call) -> Outcome<Listing> {
+    hidden::listing(&open(&call, drop).await?).await
+}
+
+async fn cancel(call: Call) -> Outcome<Cancelled> {
+    let wait = waits(&call)?;
+    let ctx = open(&call, drop).await?;
+    let (build, release) = crate::deploy::ops::cancel::cancel(&ctx, wait).await?;
+    let rehearsal =
+        if build.or(release).is_none() { crate::deploy::ops::cancel::rehearsal(&ctx, wait).await? } else { None };
+    Ok(Cancelled { build, release, rehearsal })
+}
+
+/// They are opened by the project's own token, which opens no other project's.
+async fn sources(ctx: &Context) -> Outcome<Sources> {
+    Sources::read(ctx).await
+}
+
+async fn has_source(call: Call) -> Outcome<StoredSource> {
+    let sha256 = call.parameter("sha256");
+    check_sha256(sha256)?;
+    let stored = sources(&open(&call, drop).await?).await?.has(sha256).await?;
+    Ok(StoredSource { sha256: sha256.into(), stored })
+}
+
+/// The store checks hash and size, and keeps nothing of an upload that is cut.
+async fn upload(call: Call, body: Body) -> Outcome<StoredSource> {
+    let sha256 = call.parameter("sha256");
+    check_sha256(sha256)?;
+    let bytes = call.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    if bytes.is_some_and(|bytes| bytes > LARGEST_SOURCE) {
+        let failure = because(Reason::TooLarge, format!("the archive is larger than {} MiB", LARGEST_SOURCE >> 20));
+        return Err(failure.hint("exclude files that the build does not need"));
+    }
+    let sources = sources(&open(&call, drop).await?).await?;
+    sources.put(sha256, bytes, relayed(body).await?).await?;
+    Ok(StoredSource { sha256: sha256.into(), stored: true })
+}

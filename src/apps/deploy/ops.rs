@@ -1,0 +1,17 @@
+//! The operations of deploys, which the endpoints call.
+
+pub(crate) mod cache;
+pub(crate) mod cancel;
+pub(crate) mod cause;
+pub(crate) mod change;
+pub(crate) mod deploy;
+pub(crate) mod follow;
+pub(crate) mod hidden;
+pub(crate) mod image_updates;
+pub(crate) mod order;
+pub(crate) mod promote;
+pub(crate) mod rollback;
+pub(crate) mod store;
+pub(crate) mod unsaved;
+pub(crate) mod unused;
+pub(crate) mod variables;

@@ -1,0 +1,77 @@
+//! The request for a rollback. It is refused at once if it would undo a change of a config var without a choice. Shell.
+//!
+//! The controller makes the same check when it answers, so that it also holds for kubectl and for a later change.
+
+use bko_apps_core::api::{App, Release, annotation};
+use bko_apps_core::project;
+use bko_apps_core::restore_point::Moves;
+use bko_apps_core::rollback::{self, ConfigChoice, ConfigReturn, Options};
+use k8s_openapi::api::core::v1::Secret;
+
+use super::change::{Change, deployed};
+use super::follow::Goal;
+use crate::ops::context::{Context, Outcome, refused};
+use crate::ops::version;
+use crate::settings::ops::config;
+
+/// What a rollback returns to.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rollback {
+    /// Default: the release that was live before.
+    pub release: Option<u32>,
+    /// Whether processes that have their own image and write to a volume return to their older image too.
+    pub images: bool,
+    /// What happens to the config vars that have changed since that release.
+    pub config: Option<ConfigChoice>,
+}
+
+impl Change {
+    /// Releases again what an earlier release ran.
+    pub async fn rollback(ctx: &Context, to: Rollback) -> Outcome<Self> {
+        let (app, releases) = (ctx.app().await?, ctx.list::<Release>("").await?);
+        version::check(ctx, &app)?;
+        let target = match to.release {
+            Some(number) => releases.iter().find(|release| release.spec.number == number),
+            None => rollback::previous(&releases, app.status.as_ref().and_then(|status| status.live_release)),
+        };
+        // The controller says why a release is missing or trimmed.
+        let options = options(ctx, &app, target.filter(|release| !release.is_trimmed()), to.config).await?;
+        let release = to.release.map_or("previous".into(), |number| number.to_string());
+        Ok(Self::rollback_with(&release, &Options { images: to.images, ..options }, &Moves::default()))
+    }
+
+    pub(crate) fn rollback_with(release: &str, options: &Options, moves: &Moves) -> Self {
+        Self::new(Goal::stamped(annotation::ROLLBACK_TO, moves.request(&format!("{release}{options}"))), deployed)
+    }
+}
+
+/// The options that carry this choice. Fails if a rollback to `target` needs one, and none is given.
+pub(crate) async fn options(
+    ctx: &Context,
+    app: &App,
+    target: Option<&Release>,
+    config: Option<ConfigChoice>,
+) -> Outcome<Options> {
+    // Somebody who may roll back need not have the right to read Secrets, and then gets the controller's answer.
+    if let (Some(target), None) = (target, config)
+        && let Ok(names) = undone(ctx, app, target).await
+        && !names.is_empty()
+    {
+        let hint = "nothing was changed; pass --keep-config to keep today's config vars, or --restore-config to return \
+                    to the old ones; in the API, set `config` to `keep` or `restore`";
+        return Err(refused(rollback::needs_choice(target.spec.number, &names)).hint(hint));
+    }
+    let config_version = match config {
+        Some(ConfigChoice::Restore) => config::list(ctx).await.ok().map(|(version, _)| version),
+        _ => None,
+    };
+    Ok(Options { images: false, config, config_version })
+}
+
+/// The names of the config vars whose changes a rollback to `target` would undo.
+pub(crate) async fn undone(ctx: &Context, app: &App, target: &Release) -> Outcome<Vec<String>> {
+    let name = project::config_secret(&ctx.name);
+    let (present, old) = tokio::try_join!(ctx.get::<Secret>(&name), ctx.get::<Secret>(&target.spec.env_secret))?;
+    let present = present.and_then(|secret| secret.data).unwrap_or_default();
+    Ok(old.map(|old| ConfigReturn::new(&app.spec, &present, &old).undone).unwrap_or_default())
+}

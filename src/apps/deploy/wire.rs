@@ -1,0 +1,4 @@
+//! The request and response bodies of deploys. Pure.
+
+pub(crate) mod changes;
+pub(crate) mod no_cache;

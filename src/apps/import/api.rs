@@ -1,0 +1,4 @@
+//! The endpoints of imports.
+
+pub(crate) mod stacks;
+pub(crate) mod templates;

@@ -1,0 +1,4 @@
+//! The endpoints of logs.
+
+pub(crate) mod drains;
+pub(crate) mod streams;

@@ -1,0 +1,4 @@
+//! The verbs of logs.
+
+pub(crate) mod drains;
+pub(crate) mod logs;

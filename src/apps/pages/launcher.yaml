@@ -1,3 +1,0 @@
-- path: /apps/-/open
-  template: launcher.html
-  reads: {openable: listOpenableApps}

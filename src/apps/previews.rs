@@ -1,0 +1,5 @@
+//! Previews of pull requests.
+
+pub(crate) mod api;
+pub(crate) mod cli;
+pub mod ops;

@@ -1,0 +1,6 @@
+//! Running instances: shells, one-off commands and cron jobs.
+
+pub(crate) mod api;
+pub(crate) mod cli;
+pub mod ops;
+pub(crate) mod wire;

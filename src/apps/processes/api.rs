@@ -1,0 +1,4 @@
+//! The endpoints of processes.
+
+pub(crate) mod schedules;
+pub(crate) mod sockets;

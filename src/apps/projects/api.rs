@@ -1,0 +1,7 @@
+//! The endpoints of projects.
+
+pub(crate) mod health;
+pub(crate) mod kept;
+pub(crate) mod projects;
+pub(crate) mod quota;
+pub(crate) mod views;

@@ -1,0 +1,255 @@
+//! Projects as a whole, and what they have built and released.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_apps_core::api::{App, Build, ProcessStatus, Release, ReleaseSpec};
+use bko_apps_core::{project, sites};
+
+use crate::api::console::{Console, context, open, signed_in};
+use crate::api::routes::{Events, number, read, waits};
+use crate::api::wire::{
+    CreatedProject, Destruction, NewProject, Project, ReleaseDetail, Reported, RootConsent, RootEffect, Size,
+    Versioned, Wait,
+};
+use crate::ops::{Context, Event, Outcome, because, settings, version};
+use crate::previews::ops as previews;
+use crate::processes::ops::instances::{self, Instances};
+use crate::projects::ops::inspect::{self, Info};
+use crate::projects::ops::lifecycle::{self, Created};
+use crate::projects::ops::{claim, kept, rights, root};
+
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    const ALL: &str = "/api/projects";
+    const ONE: &str = "/api/projects/{project}";
+    let (platform, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
+    let destroys = Route::new(Method::DELETE, ONE, "destroyProject", admin, "Deletes a project's app, and its grants.");
+    let makes = "Creates a project, or repairs an existing one. The installation's creators can create a new project, and \
+         become its admin.";
+    let root = "Allows or forbids a project's images to run as root.";
+    vec![
+        Route::new(Method::GET, ALL, "listProjects", Need::SignIn, "Lists the projects that the caller may view.")
+            .gives(answers!(list)),
+        Route { begins_project: true, ..Route::new(Method::POST, ALL, "createProject", platform, makes) }
+            .audited_as("Create an app")
+            .with_query::<Wait>()
+            .takes(answers!(create, body)),
+        read(ONE, "getProject", "Returns a project's status.").gives(answers!(info)),
+        Route { ends_project: true, ..destroys }
+            .audited_as("Destroy an app")
+            .versioned()
+            .with_query::<Destruction>()
+            .gives(answers!(destroy)),
+        Route::new(Method::PUT, "/api/projects/{project}/root", "allowRoot", platform, root)
+            .audited_as("Allow or forbid root")
+            .takes(answers!(allow_root, body)),
+        read("/api/projects/{project}/processes", "listProcesses", "Counts the instances of each process type.")
+            .gives(answers!(processes)),
+        read("/api/projects/{project}/instances", "listInstances", "Lists instances.").gives(answers!(instances)),
+        read("/api/projects/{project}/builds", "listBuilds", "Lists the retained builds, newest first.")
+            .gives(answers!(builds)),
+        read("/api/projects/{project}/builds/{build}", "getBuild", "Returns a build with its steps.")
+            .gives(answers!(build)),
+        read("/api/projects/{project}/releases", "listReleases", "Lists the retained releases, newest first.")
+            .gives(answers!(releases)),
+        read("/api/projects/{project}/releases/{release}", "getRelease", "Returns a release, and what it changed.")
+            .gives(answers!(release)),
+        Route::new(Method::GET, "/api/sizes", "listSizes", Need::SignIn, "Lists the sizes of instances.")
+            .gives(answers!(sizes)),
+    ]
+}
+
+async fn list(call: Call) -> Outcome<Vec<Project>> {
+    let console = call.state::<Console>()?;
+    let apps = console.apps().await?;
+    let shown = apps.iter().filter(|app| console.lets_view(&call.caller, project_of(app)));
+    Ok(shown.map(|app| Project::from(&**app)).collect())
+}
+
+/// An App of the same name in another namespace is not the project's.
+fn project_of(app: &App) -> Option<&str> {
+    app.metadata.name.as_deref().filter(|name| app.metadata.namespace == Some(project::namespace(name)))
+}
+
+async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject>> {
+    let (events, wait) = (Events::default(), waits(&call)?);
+    let ctx = context(&call, &body.name, events.sink())?;
+    let created = match signed_in(&call) {
+        Some(caller) if !caller.may(Right::ManagePlatform, None) => create_own(&call, &ctx, body.inherit, wait).await?,
+        Some(caller) => {
+            rights::prepare(&ctx).await?;
+            if !body.inherit {
+                kept::require_own(&ctx, caller).await?;
+            }
+            lifecycle::create(&ctx, wait).await?
+        }
+        None => lifecycle::create(&ctx, wait).await?,
+    };
+    Ok(events.with(CreatedProject { project: body.name.clone(), created }))
+}
+
+/// For a creator, whom a success makes the project's admin. So it succeeds for a new project, and for no other.
+async fn create_own(call: &Call, ctx: &Context, inherit: bool, wait: bool) -> Outcome<Created> {
+    let Some(person) = call.caller.id.as_deref().filter(|_| !inherit) else {
+        let failure = because(Reason::Forbidden, "only a platform-admin may let an app inherit another app's data");
+        return Err(failure.hint("choose an unused name, and omit --inherit"));
+    };
+    let console = call.state::<Console>()?;
+    let apps = console.apps().await?;
+    if previews::is_reserved(&ctx.name, &apps) || is_host_of_site(&ctx.name, &apps) {
+        return Err(claim::taken(&ctx.name));
+    }
+    claim::claim(ctx, person, console.max_projects).await?;
+    rights::prepare(ctx).await?;
+    let created = lifecycle::create(ctx, false).await?;
+    if !created.is_new {
+        return Err(claim::taken(&ctx.name));
+    }
+    // The project exists, and a failure would leave it without its admin.
+    if wait && let Err(failure) = lifecycle::until_seen(ctx).await {
+        ctx.emit(Event::Warning(failure.into_problem().error));
+    }
+    Ok(created)
+}
+
+/// Whether an app of this name would have the host that a site of an existing app has, or may get.
+fn is_host_of_site(name: &str, apps: &[Arc<App>]) -> bool {
+    name.split_once(sites::SEPARATOR).is_some_and(|(_, owner)| apps.iter().any(|app| project_of(app) == Some(owner)))
+}
+
+async fn info(call: Call) -> Outcome<Versioned<Info>> {
+    let ctx = open(&call, drop).await?;
+    let app = ctx.app().await?;
+    let (version, info) = (version::of(&app), inspect::describe(&ctx, app).await?);
+    Ok(Versioned { value: Info { live: info.live.map(release_filter(&call)), ..info }, version })
+}
+
+async fn destroy(call: Call) -> Outcome<Reported<Destruction>> {
+    let (events, asked) = (Events::default(), call.query::<Destruction>()?);
+    let ctx = open(&call, events.sink()).await?;
+    lifecycle::destroy_as(&ctx, signed_in(&call), asked.delete_data, || Ok(())).await?;
+    Ok(events.with(asked))
+}
+
+async fn allow_root(call: Call, body: RootConsent) -> Outcome<RootEffect> {
+    Ok(RootEffect { effect: root::allow(&open(&call, drop).await?, body.allowed).await? })
+}
+
+async fn processes(call: Call) -> Outcome<BTreeMap<String, ProcessStatus>> {
+    Ok(open(&call, drop).await?.app().await?.status.unwrap_or_default().processes)
+}
+
+async fn instances(call: Call) -> Outcome<Instances> {
+    instances::describe(&open(&call, drop).await?).await
+}
+
+async fn builds(call: Call) -> Outcome<Vec<Build>> {
+    Ok(inspect::builds(&open(&call, drop).await?).await?.into_iter().map(|one| for_caller(&call, one)).collect())
+}
+
+async fn build(call: Call) -> Outcome<Build> {
+    let number = number(&call, "build")?;
+    inspect::build(&open(&call, drop).await?, number).await.map(|one| for_caller(&call, one))
+}
+
+async fn releases(call: Call) -> Outcome<Vec<Release>> {
+    Ok(inspect::releases(&open(&call, drop).await?).await?.into_iter().map(release_filter(&call)).collect())
+}
+
+async fn release(call: Call) -> Outcome<ReleaseDetail> {
+    let number = number(&call, "release")?;
+    let (release, types) = inspect::release(&open(&call, drop).await?, number).await?;
+    Ok(ReleaseDetail { release: release_filter(&call)(release), types })
+}
+
+async fn sizes(call: Call) -> Outcome<Vec<Size>> {
+    let config = settings(call.state::<Console>()?.client.clone()).await?;
+    let sizes = config.sizes.into_iter();
+    let sizes =
+        sizes.map(|(name, of)| Size { default: name == config.default_size, name, cpu: of.cpu, memory: of.memory });
+    Ok(sizes.collect())
+}
+
+/// A kubeconfig could read all of the Build anyway.
+fn for_caller(call: &Call, build: Build) -> Build {
+    if signed_in(call).is_some() { shown_build(build) } else { build }
+}
+
+/// The query of an archive's address may be a signature, which is not for a viewer. The order repeats the address.
+fn shown_build(mut build: Build) -> Build {
+    if let Some(url) = build.spec.source.blob.as_mut().and_then(|blob| blob.url.as_mut())
+        && let Some(query) = url.find('?')
+    {
+        url.truncate(query);
+        build.status.iter_mut().for_each(|status| status.order = None);
+    }
+    build.metadata.managed_fields = None;
+    build
+}
+
+/// Turns a release into what this caller may see of it.
+pub(crate) fn release_filter(call: &Call) -> impl Fn(Release) -> Release + Send + use<> {
+    let sees_values = may_see_values(call);
+    move |mut release: Release| {
+        release.metadata.managed_fields = None;
+        if !sees_values {
+            hide_values(&mut release.spec);
+        }
+        release
+    }
+}
+
+pub(crate) fn may_see_values(call: &Call) -> bool {
+    call.caller.may(Right::Change, Some(call.parameter("project")))
+}
+
+/// For a viewer, since people put tokens even into variables and files that are not secret.
+pub(crate) fn hide_values(release: &mut ReleaseSpec) {
+    for process in release.processes.values_mut() {
+        process.env.values_mut().for_each(String::clear);
+        process.files.iter_mut().for_each(|file| file.content.clear());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_api::Caller;
+    use bko_api_core::rights::{Grant, Role};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_caller_is_shown_its_own_projects() {
+        let apps = [("app-shop", "shop"), ("app-blog", "blog"), ("app-blog", "shop")].map(|(namespace, name)| {
+            bko_base::json::from_value::<App>(&json!({"metadata": {"namespace": namespace, "name": name}, "spec": {}}))
+                .unwrap()
+        });
+        let shown = |role, project: Option<&str>| {
+            let caller = Caller { grants: vec![Grant { role, project: project.map(Into::into) }], ..Caller::admin() };
+            apps.each_ref().map(|app| caller.may(Right::View, project_of(app)))
+        };
+        assert_eq!(shown(Role::Viewer, Some("shop")), [true, false, false]);
+        assert_eq!([shown(Role::User, Some("shop")), shown(Role::PlatformViewer, None)], [[false; 3], [true; 3]]);
+    }
+
+    #[test]
+    fn a_build_shows_no_signature() {
+        let (mut build, url) = (Build::default(), "https://a.test/shop.tgz?signature=canary");
+        build.spec.source.blob = bko_base::json::from_value(&json!({"sha256": "", "url": url})).unwrap();
+        build.status = bko_base::json::from_value(&json!({"order": url})).unwrap();
+        let shown = json!(shown_build(build)).to_string();
+        assert!(shown.contains("https://a.test/shop.tgz") && !shown.contains("canary"), "{shown}");
+    }
+
+    #[test]
+    fn a_viewer_gets_the_names_of_variables_and_files_without_their_text() {
+        let db = |text: &str| json!({"db": {"env": {"A": text}, "files": [{"path": "/a", "content": text}]}});
+        let mut release = Release::default();
+        release.spec.processes = bko_base::json::from_value(&db("canary")).unwrap();
+        hide_values(&mut release.spec);
+        assert_eq!(json!(release.spec.processes), db(""));
+    }
+}

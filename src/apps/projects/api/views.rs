@@ -1,0 +1,88 @@
+//! What pages ask again and again. All viewers of a project share one snapshot of it.
+
+use bko_api::{Call, Endpoint, Reason};
+
+use crate::api::console::{context, snapshot, snapshot_with};
+use crate::api::routes::{number, read};
+use crate::deploy::ops::follow::Request;
+use crate::deploy::ops::rollback::undone;
+use crate::deploy::ops::variables;
+use crate::deploy::view::builds::Timeline;
+use crate::deploy::view::releases::{ReleaseChanges, RollbackQuery, rollback_target};
+use crate::deploy::view::request::RequestState;
+use crate::ops::{Context, Outcome, because};
+use crate::projects::ops::inspect::{no_build, no_release};
+use crate::projects::view::overview::Overview;
+
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        read(
+            "/api/projects/{project}/overview",
+            "getAppOverview",
+            "Returns an app's status, with its releases and builds.",
+        )
+        .gives(answers!(overview)),
+        read("/api/projects/{project}/requests/{handle}/state", "getRequestState", "Returns the progress of a change.")
+            .gives(answers!(request)),
+        read(
+            "/api/projects/{project}/builds/{build}/timeline",
+            "getBuildTimeline",
+            "Returns the timeline of a build's steps.",
+        )
+        .gives(answers!(timeline)),
+        read(
+            "/api/projects/{project}/releases/{release}/changes",
+            "getReleaseChanges",
+            "Returns what a release changed.",
+        )
+        .gives(answers!(release)),
+        read("/api/projects/{project}/rollback", "checkRollback", "Returns what a rollback would change.")
+            .with_query::<RollbackQuery>()
+            .gives(answers!(rollback)),
+    ]
+}
+
+/// The snapshot has let the console into the project.
+fn project(call: &Call) -> Outcome<Context> {
+    context(call, call.parameter("project"), drop)
+}
+
+async fn overview(call: Call) -> Outcome<Overview> {
+    Ok(Overview::from(&*snapshot(&call).await?))
+}
+
+async fn request(call: Call) -> Outcome<RequestState> {
+    let request = Request::resume(&project(&call)?, call.parameter("handle"))?;
+    // The watch may not have the request yet, which would look like a later one.
+    let now = snapshot_with(&call, |app| request.is_latest(app)).await?;
+    Ok(RequestState::new(request.standing(&now).await?, &now))
+}
+
+async fn timeline(call: Call) -> Outcome<Timeline> {
+    let (number, now) = (number(&call, "build")?, snapshot(&call).await?);
+    let build = now.builds.iter().find(|build| build.spec.number == number).ok_or_else(|| no_build(number))?;
+    Ok(Timeline::of(build, &now))
+}
+
+async fn release(call: Call) -> Outcome<ReleaseChanges> {
+    let (number, now) = (number(&call, "release")?, snapshot(&call).await?);
+    let (from, to) = (now.live_before(number), now.release(Some(number)).ok_or_else(|| no_release(number))?);
+    let ctx = project(&call)?;
+    let mut changes = ReleaseChanges::new(from, to, variables::between(&ctx, from, to).await?, &now);
+    if let Some(from) = from.filter(|_| !to.restore_points().is_empty()) {
+        changes.undone = undone(&ctx, &now.app, from).await?;
+    }
+    Ok(changes)
+}
+
+async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
+    let (RollbackQuery { release }, now) = (call.query()?, snapshot(&call).await?);
+    let none = || because(Reason::NotFound, "no earlier release was live").hint("specify one of the retained releases");
+    let number = release.or_else(|| rollback_target(&now)).ok_or_else(none)?;
+    let (live, to) =
+        (now.release(now.status.live_release), now.release(Some(number)).ok_or_else(|| no_release(number))?);
+    let ctx = project(&call)?;
+    let mut changes = ReleaseChanges::new(live, to, variables::restored(&ctx, live, to).await?, &now);
+    changes.undone = undone(&ctx, &now.app, to).await?;
+    Ok(changes)
+}

@@ -1,0 +1,131 @@
+//! `app create`, `destroy` and `allow-root`. Shell.
+
+use bko_api::Reason;
+use bko_api_client::reason;
+use clap::Args;
+use serde_json::json;
+
+use super::kept::{advice, section};
+use crate::api::Backend;
+use crate::cli::session::Cli;
+use crate::ops::{Outcome, refused};
+use crate::processes::cli::terminal::confirm;
+use crate::projects::ops::kept::Remains;
+use crate::projects::ops::lifecycle::Created;
+use crate::projects::ops::root::{self, Effect};
+
+#[derive(Args)]
+pub(crate) struct DestroyArgs {
+    /// Confirm by repeating the app's name, instead of at a prompt
+    #[arg(long, value_name = "NAME")]
+    confirm: Option<String>,
+    /// Delete the namespace too, with all volumes, add-ons and config vars
+    #[arg(long)]
+    delete_data: bool,
+}
+
+pub(crate) async fn create(cli: &Cli, name: Option<String>, no_wait: bool, inherit: bool) -> Outcome {
+    let app = &Cli { app: name.or(cli.app.clone()), ..cli.clone() }.open().await?;
+    let created = app.create_inheriting(!no_wait, inherit).await?;
+    let mut text = creation(app, &created);
+    let Created { is_new, repository, inherited, .. } = created;
+    let mut json =
+        json!({"app": app.name(), "namespace": app.namespace(), "created": is_new, "repository": repository});
+    if let Some(inherited) = inherited {
+        text += &section("Inherited from the destroyed app with this name", &inherited.stays);
+        text += &section("Removed, because they belonged to the destroyed app", &inherited.ends);
+        json["inherited"] = json!(inherited);
+    }
+    cli.show(&json, &text)
+}
+
+fn creation(app: &Backend, Created { is_new, repository, is_external, .. }: &Created) -> String {
+    let name = app.name();
+    let text = if *is_new { format!("Created app {name}") } else { format!("App {name} already exists") };
+    let mut text = format!("{text} in namespace {}.", app.namespace());
+    if *is_external {
+        text += &format!(
+            "\nThe app's images are pushed to {repository}. Create that repository, unless your registry creates it \
+             at the first push."
+        );
+    }
+    text
+}
+
+/// For a deploy whose file says `create: true`. What a destroyed app has left is taken over only by `app create`.
+pub(crate) async fn create_if_missing(cli: &Cli, app: &Backend) -> Outcome {
+    // To somebody who has no role in a project, a console does not tell whether it exists.
+    let why = app.info().await.err().and_then(|failure| reason(&failure));
+    if !matches!(why, Some(Reason::NotFound | Reason::Forbidden)) {
+        return Ok(());
+    }
+    if app.kept().await.is_ok() {
+        let failure = refused(format!("app {} was destroyed, and its data is kept", app.name()));
+        return Err(
+            failure.hint(format!("create the app again with that data: `bko-install app create {}`", app.name()))
+        );
+    }
+    match app.create(true).await {
+        Ok(created) => cli.say(&creation(app, &created)),
+        // The deploy tells which right is lacking.
+        Err(_) if why == Some(Reason::Forbidden) => {}
+        Err(failure) => return Err(failure),
+    }
+    Ok(())
+}
+
+pub(crate) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {
+    let app = &cli.open().await?;
+    let (name, space) = (app.name(), app.namespace());
+    // An earlier console has no such list, and whoever may not read it may still be allowed to destroy.
+    let remains = if args.delete_data { None } else { app.remains().await.ok() };
+    let Remains { stays, ends } = remains.unwrap_or_default();
+    let data = if args.delete_data { lost_data(app).await } else { String::new() };
+    let lost = format!("app {name} and its releases{data}");
+    app.destroy(args.delete_data, || confirm("destroying an app", &lost, name, args.confirm.as_deref())).await?;
+    let mut json = json!({"app": name, "namespace": space, "dataDeleted": args.delete_data});
+    let text = if args.delete_data {
+        format!("Destroyed app {name}. Namespace {space} is being deleted, with its volumes, add-ons and config vars.")
+    } else {
+        json["remains"] = json!({"stays": stays, "ends": ends});
+        let parts = section("Removed with the app", &ends) + &section("Kept for the next app with this name", &stays);
+        let advice = advice(name, app.kept().await.ok().as_slice());
+        format!("Destroyed app {name}. Its data is kept in namespace {space}.{parts}\n{advice}")
+    };
+    cli.show(&json, &text)
+}
+
+/// The end of the question that comes before `--delete-data`.
+async fn lost_data(app: &Backend) -> String {
+    // Who destroyed the app before may see its add-ons only as those of a kept project.
+    let addons = match app.kept().await.ok().and_then(|kept| kept.remains) {
+        Some(remains) => remains.addons(),
+        None => app.remains().await.unwrap_or_default().addons(),
+    };
+    if addons.is_empty() {
+        return ", with its volumes, add-ons and config vars".into();
+    }
+    format!(", with its volumes, its config vars and all data of {}", addons.join(", "))
+}
+
+pub(crate) async fn allow_root(cli: &Cli, revoke: bool) -> Outcome {
+    let app = &cli.open().await?;
+    let (name, space, level) = (app.name(), app.namespace(), root::level(!revoke));
+    let next = match app.allow_root(!revoke).await? {
+        Some(Effect::RootCannotStart) => {
+            "\nInstances that run as root keep running, but new ones cannot start. Deploy an image that does \
+                 not need root."
+                .into()
+        }
+        Some(Effect::DeployResumes) => {
+            format!("\nThe waiting deploy now continues; see `bko-install app info -a {name}`.")
+        }
+        Some(Effect::NeedsRelease) => {
+            format!("\nRoot gets its capabilities with the next release: `bko-install app redeploy -a {name}`.")
+        }
+        None => String::new(),
+    };
+    let may = if revoke { "may not" } else { "may" };
+    let text = format!("App {name} {may} run as root: namespace {space} enforces Pod Security \"{level}\".{next}");
+    cli.show(&json!({"app": name, "namespace": space, "rootAllowed": !revoke}), &text)
+}

@@ -1,0 +1,12 @@
+//! The operations of projects, which the endpoints call.
+
+pub(crate) mod claim;
+pub(crate) mod grants;
+pub(crate) mod health;
+pub(crate) mod inspect;
+pub(crate) mod kept;
+pub(crate) mod lifecycle;
+pub(crate) mod quota;
+pub(crate) mod rights;
+pub(crate) mod root;
+pub(crate) mod snapshot;

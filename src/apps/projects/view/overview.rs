@@ -1,0 +1,290 @@
+//! An app at a glance. Pure.
+
+use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, InstanceExit, Process, ScheduleStatus, VolumePhase};
+use bko_apps_core::marker::Subject;
+use bko_apps_core::preview;
+use bko_apps_core::settings_file::source::Following;
+use bko_apps_core::validate::RELEASE;
+use bko_base::printable::printable;
+use kube::ResourceExt as _;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::situation::Situation;
+use crate::deploy::ops::cause::Cause;
+use crate::deploy::view::builds::BuildSummary;
+use crate::deploy::view::releases::{ReleaseSummary, command, rollback_target};
+use crate::ops::{ready, version};
+use crate::processes::ops::instances::Instance;
+use crate::projects::ops::inspect::{scaling_warning, source_warning};
+use crate::projects::ops::snapshot::Snapshot;
+use crate::rehearsals::view::RehearsalSummary;
+
+/// An app at a glance. What is not in the App itself may be 10 s old, or 2 s while something is under way.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "AppOverview")]
+pub(crate) struct Overview {
+    /// For `If-Match`.
+    version: String,
+    phase: AppPhase,
+    #[serde(flatten)]
+    situation: Situation,
+    /// Why it has failed.
+    cause: Option<Cause>,
+    url: Option<String>,
+    access: Access,
+    /// The hosts that it has beside the platform's own.
+    domains: Vec<String>,
+    maintenance: bool,
+    /// The project whose pull request it shows, if it is a preview.
+    preview_of: Option<String>,
+    /// Whether it asks for an image, a repository, an archive, or the images of its processes.
+    is_deployed: bool,
+    /// Whether it has no image or source, because every process type has its own image.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_imageless: bool,
+    /// The image that it asks for.
+    image: Option<String>,
+    /// The repository that it follows, without any credentials in its address.
+    git: Option<Git>,
+    /// The folder of the source that is built.
+    sub_path: Option<String>,
+    /// Whether the `shpyrd.yaml` of each new commit or build replaces its settings.
+    settings_from_source: bool,
+    live: Option<ReleaseSummary>,
+    /// Whether there is a build or a release to cancel.
+    is_under_way: bool,
+    /// Whether a restart would run the live release, and no later one that has failed.
+    can_restart: bool,
+    /// Whether another try has to build or resolve the image again, since no release has failed.
+    needs_rebuild: bool,
+    /// The release that undoes the last change.
+    rollback_to: Option<u32>,
+    processes: Vec<ProcessSummary>,
+    instances: Vec<Instance>,
+    /// The last unexpected exits of instances, also of earlier releases, the newest first.
+    exits: Vec<InstanceExit>,
+    /// Whether an instance has exited, and the installation has a log store in which to look for the cause.
+    has_exit_logs: bool,
+    volumes: Vec<VolumeSummary>,
+    /// All that are kept, the newest first.
+    releases: Vec<ReleaseSummary>,
+    /// All that are kept, the newest first.
+    builds: Vec<BuildSummary>,
+    /// All that are kept, the newest first.
+    rehearsals: Vec<RehearsalSummary>,
+    /// The last lines of the build or the release command that runs.
+    output: Vec<String>,
+    /// What its latest release would lose or ignore: files outside of a volume, variables of `env` that an add-on hides,
+    /// and an `autoscale` that has no effect. During a rollout, also a port that its instances do not open.
+    warnings: Vec<String>,
+}
+
+/// A process type of the release that runs or rolls out.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ProcessSummary {
+    name: String,
+    command: String,
+    /// Its own image, as it is written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    image: Option<String>,
+    /// Whether it runs to its end once, instead of always.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    once: bool,
+    size: Option<String>,
+    /// Whether it names no size, and so reserves only a part of `size`.
+    has_default_size: bool,
+    desired: i32,
+    ready: i32,
+    /// How many of the release that rolls out are ready.
+    updated: i32,
+    /// Why instances cannot start.
+    reason: Option<String>,
+    schedule: Option<String>,
+    /// What has become of the runs of that schedule.
+    runs: Option<ScheduleStatus>,
+    autoscale: Option<Autoscale>,
+    /// Whether `scale` can set its instances.
+    can_scale: bool,
+}
+
+/// A volume of an app.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct VolumeSummary {
+    name: String,
+    size: String,
+    phase: Option<VolumePhase>,
+    /// What it waits for, or what is wrong.
+    message: String,
+    mounted_by: Vec<String>,
+}
+
+impl From<&Snapshot> for Overview {
+    fn from(now: &Snapshot) -> Self {
+        let (spec, status) = (&now.app.spec, &now.status);
+        let latest = now.release(status.latest_release).filter(|_| status.latest_release != status.live_release);
+        let is_of_release =
+            |cause: &Cause| status.latest_release.is_some_and(|n| Subject::Release(n).matches(&cause.message));
+        let mut warnings = crate::deploy::ops::unsaved::of_app(&now.app, now.release(status.latest_release));
+        warnings.extend(scaling_warning(status));
+        warnings.extend(source_warning(status));
+        warnings.extend(status.hint.clone().filter(|_| status.phase == Some(AppPhase::Deploying)));
+        Self {
+            version: version::of(&now.app),
+            phase: status.phase.unwrap_or_default(),
+            situation: Situation::of(&now.app),
+            cause: now.cause.clone(),
+            url: status.url.clone(),
+            access: spec.access.unwrap_or_default(),
+            domains: spec.domains.clone(),
+            maintenance: spec.maintenance,
+            preview_of: preview::parent(&now.app.metadata).map(str::to_owned),
+            is_deployed: spec.image.is_some() || spec.source.is_some() || spec.is_imageless(),
+            is_imageless: spec.is_imageless(),
+            image: spec.image.clone(),
+            git: spec.source.as_ref().and_then(|source| source.git.clone()).map(without_credentials),
+            sub_path: spec.source.as_ref().and_then(|source| source.sub_path.clone()),
+            settings_from_source: Following::of(&now.app).is_some(),
+            live: now.release(status.live_release).map(|live| ReleaseSummary::of(live, now)),
+            is_under_way: now.is_under_way(),
+            can_restart: status.live_release.is_some() && latest.is_none(),
+            needs_rebuild: !now.cause.as_ref().is_some_and(is_of_release),
+            rollback_to: rollback_target(now),
+            processes: processes(now),
+            instances: now.instances.clone(),
+            exits: status.exits.clone(),
+            has_exit_logs: now.has_exit_logs,
+            volumes: volumes(now),
+            releases: now.releases.iter().map(|release| ReleaseSummary::of(release, now)).collect(),
+            builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),
+            rehearsals: now.rehearsals.iter().map(|one| RehearsalSummary::of(one, now)).collect(),
+            output: now.output.clone(),
+            warnings,
+        }
+    }
+}
+
+/// The controller refuses an address with a password or a query, but one that `kubectl` wrote stays in the App.
+fn without_credentials(git: Git) -> Git {
+    let url = printable(&git.url);
+    Git { url: url.split(['?', '#']).next().unwrap_or_default().into(), ..git }
+}
+
+/// A release stores the name of the installation's default size, so only the App says that none was named.
+fn has_default_size(now: &Snapshot, release: &bko_apps_core::api::Release, name: &str) -> bool {
+    let asked = now.app.spec.processes.get(name).and_then(|process| process.size.as_deref());
+    let released = release.spec.processes.get(name).filter(|process| process.size.is_some());
+    let resources = released.and_then(|process| process.resources.as_ref());
+    asked.is_none_or(|size| size == bko_apps_core::config::DEFAULT_SIZE)
+        && resources.is_some_and(|resources| resources.requests != resources.limits)
+}
+
+fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
+    let status = &now.status;
+    let Some(release) = now.release(status.target_release.or(status.live_release)) else { return Vec::new() };
+    let one = |(name, process): (&String, &Process)| {
+        let counts = status.processes.get(name).cloned().unwrap_or_default();
+        let autoscale = now.app.spec.processes.get(name).and_then(|asked| asked.autoscale.clone());
+        ProcessSummary {
+            name: name.clone(),
+            command: command(process),
+            image: process.image.clone(),
+            once: process.once,
+            size: process.size.clone(),
+            has_default_size: has_default_size(now, release, name),
+            desired: counts.desired,
+            ready: counts.ready,
+            updated: counts.updated,
+            reason: counts.reason,
+            schedule: process.schedule.clone(),
+            runs: counts.schedule,
+            can_scale: autoscale.is_none() && process.schedule.is_none() && !process.once,
+            autoscale,
+        }
+    };
+    release.spec.processes.iter().filter(|(name, _)| *name != RELEASE).map(one).collect()
+}
+
+fn volumes(now: &Snapshot) -> Vec<VolumeSummary> {
+    Vec::from_iter(now.volumes.iter().map(|volume| {
+        let status = volume.status.clone().unwrap_or_default();
+        let (size, message) = (volume.spec.size.clone(), ready(&status.conditions).1.into());
+        VolumeSummary { name: volume.name_any(), size, phase: status.phase, message, mounted_by: status.mounted_by }
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::api::view::snapshot;
+
+    #[test]
+    fn only_what_runs_all_the_time_and_by_a_fixed_number_can_be_scaled() {
+        let processes = json!({"web": {}, "worker": {}, "nightly": {"schedule": "0 3 * * *"}, "release": {}});
+        let now = snapshot(json!({
+            "spec": {"processes": {"web": {"autoscale": {"min": 1, "max": 4}}}},
+            "status": {"liveRelease": 1, "processes": {"worker": {"desired": 2, "ready": 1}}},
+            "releases": [{"spec": {"number": 1, "processes": processes}}],
+        }));
+        let found = Overview::from(&now).processes;
+        let found = Vec::from_iter(found.iter().map(|one| (&*one.name, one.can_scale, one.ready, one.desired)));
+        assert_eq!(found, [("nightly", false, 0, 0), ("web", false, 0, 0), ("worker", true, 1, 2)]);
+    }
+
+    #[test]
+    fn a_failed_release_is_tried_again_as_it_is_and_a_failed_build_is_built_again() {
+        let after = |latest: u32, message: &str| {
+            let releases = json!([{"spec": {"number": 2}}, {"spec": {"number": 1}}]);
+            let mut now =
+                snapshot(json!({"status": {"liveRelease": 1, "latestRelease": latest}, "releases": releases}));
+            now.cause = Some(Cause { message: message.into(), ..Cause::default() });
+            let app = Overview::from(&now);
+            (app.needs_rebuild, app.can_restart, app.rollback_to)
+        };
+        assert_eq!(after(2, "v2: web exits with 1"), (false, false, Some(1)));
+        assert_eq!(after(1, "build 2: RUN make"), (true, true, Some(1)));
+    }
+
+    #[test]
+    fn it_warns_of_an_autoscaler_that_cannot_work_and_not_of_one_that_begins() {
+        for (status, want) in [("False", json!(["why"])), ("Unknown", json!([])), ("True", json!([]))] {
+            let at = "2026-01-01T00:00:00Z";
+            let one = json!({"type": "Autoscaling", "status": status, "reason": "R", "message": "why", "lastTransitionTime": at});
+            assert_eq!(json!(Overview::from(&snapshot(json!({"status": {"conditions": [one]}}))).warnings), want);
+        }
+    }
+
+    #[test]
+    fn it_has_the_last_lines_of_what_is_under_way() {
+        let now = Snapshot { output: vec!["#4 RUN make".into()], ..snapshot(json!({})) };
+        assert_eq!(json!(Overview::from(&now))["output"], json!(["#4 RUN make"]));
+    }
+
+    #[test]
+    fn an_address_that_the_controller_refuses_shows_no_credentials() {
+        let shown = |url: &str| {
+            let now = snapshot(json!({"spec": {"source": {"git": {"url": url}}}}));
+            Overview::from(&now).git.unwrap().url
+        };
+        assert_eq!(shown("https://me:canary@git.test/shop"), "https://…@git.test/shop");
+        assert_eq!(shown("https://git.test/shop?token=canary"), "https://git.test/shop");
+        assert_eq!(shown("https://git.test/shop.git"), "https://git.test/shop.git");
+    }
+
+    #[test]
+    fn an_app_of_only_process_images_is_deployed_and_shows_them() {
+        let processes = json!({"db": {"image": "mongo:8"}, "seed": {"image": "mongo:8", "once": true}});
+        let app = Overview::from(&snapshot(json!({
+            "spec": {"processes": processes}, "status": {"liveRelease": 1},
+            "releases": [{"spec": {"number": 1, "processes": processes}}],
+        })));
+        assert!(app.is_deployed && app.is_imageless);
+        let found = Vec::from_iter(app.processes.iter().map(|one| (one.image.as_deref(), one.can_scale)));
+        assert_eq!(found, [(Some("mongo:8"), true), (Some("mongo:8"), false)]);
+    }
+}

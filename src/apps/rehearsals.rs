@@ -1,0 +1,6 @@
+//! Rehearsals, which try a release command on copies of the app's databases.
+
+pub(crate) mod api;
+pub(crate) mod cli;
+pub mod ops;
+pub(crate) mod view;

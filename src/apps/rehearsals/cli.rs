@@ -1,0 +1,4 @@
+//! The verbs of rehearsals.
+
+pub(crate) mod rehearsals;
+pub(crate) mod rehearse;

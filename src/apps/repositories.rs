@@ -1,0 +1,6 @@
+//! Deploys from Git: connected repositories, their webhooks, `git push`, and the credentials for private sources.
+
+pub(crate) mod api;
+pub(crate) mod cli;
+pub mod ops;
+pub(crate) mod wire;

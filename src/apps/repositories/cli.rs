@@ -1,0 +1,4 @@
+//! The verbs of connected repositories.
+
+pub(crate) mod connect;
+pub(crate) mod credentials;

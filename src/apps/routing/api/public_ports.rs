@@ -1,0 +1,47 @@
+//! The grants of public TCP and UDP ports. A port belongs to the whole platform, so a project's admin cannot take one.
+
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Need, Right, Route};
+use bko_apps_core::public_ports::Port;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::api::console::open;
+use crate::ops::{Outcome, usage};
+use crate::routing::ops::public_ports::{self, GrantedPorts};
+
+/// A public port.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct PortChoice {
+    /// Such as `1883` or `53/udp`.
+    port: String,
+}
+
+impl PortChoice {
+    fn read(&self) -> Outcome<Port> {
+        self.port.parse().map_err(|fault: String| usage(format!("port: {fault}")))
+    }
+}
+
+pub(crate) fn endpoints() -> Vec<Endpoint> {
+    let post = |path, id, summary| Route::new(Method::POST, path, id, Need::Platform(Right::ManagePlatform), summary);
+    vec![
+        post("/api/projects/{project}/ports/grant", "grantPort", "Grants a project a public TCP or UDP port.")
+            .audited_as("Grant a public port")
+            .takes(answers!(grant, body)),
+        post("/api/projects/{project}/ports/revoke", "revokePort", "Withdraws the grant of a public port.")
+            .audited_as("Revoke a public port")
+            .takes(answers!(revoke, body)),
+    ]
+}
+
+async fn grant(call: Call, body: PortChoice) -> Outcome<GrantedPorts> {
+    let port = body.read()?;
+    public_ports::grant(&open(&call, drop).await?, port).await
+}
+
+async fn revoke(call: Call, body: PortChoice) -> Outcome<GrantedPorts> {
+    let port = body.read()?;
+    public_ports::revoke(&open(&call, drop).await?, port).await
+}

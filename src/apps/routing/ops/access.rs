@@ -1,0 +1,48 @@
+//! Who may open an app. Shell.
+
+use bko_apps_core::api::{Access, App, Exposure};
+use bko_apps_core::{facts, settings_file, validate};
+
+use super::domains::needs_edge;
+use crate::deploy::ops::change::{assign, observed};
+use crate::ops::context::{Context, Outcome, Reason, because, usage};
+
+/// What the App asks for.
+pub async fn get(ctx: &Context) -> Outcome<Access> {
+    Ok(ctx.app().await?.spec.access.unwrap_or_default())
+}
+
+/// Changes it. That makes no release, and the instances run on. With `wait`, until the app's route has it.
+pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
+    if access != Access::Public {
+        let config = ctx.config().await?;
+        needs_edge(&config, "requiring a sign-in")?;
+        validate::access(access, &config).map_err(|problem| usage(problem.message))?;
+    }
+    let app = assign(ctx, &|app| settings_file::assign_access(app, access)).await?;
+    if wait { until_routed(ctx, &app).await } else { Ok(()) }
+}
+
+/// Gives the app a route or removes it, without a release. With `wait`, until the controller has done so.
+pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) -> Outcome {
+    let live = ctx.release(ctx.app().await?.status.and_then(|status| status.live_release)).await?;
+    let app = assign(ctx, &|app| settings_file::assign_exposure(app, exposure)).await?;
+    let has_entrances = app.spec.processes.values().any(|one| !one.sites.is_empty() || !one.public_ports.is_empty());
+    if exposure == Exposure::Internal && has_entrances {
+        ctx.warn("this closes only the app's own host; its sites and granted ports stay reachable".into());
+    }
+    if let Some(live) = live.filter(|live| exposure == Exposure::External && live.spec.app_image().is_internal()) {
+        ctx.warn(format!(
+            "the source of v{} sets \"exposure: internal\", so the app gets a route only after you deploy it \
+                 without that line",
+            live.spec.number
+        ));
+    }
+    if wait { until_routed(ctx, &app).await } else { Ok(()) }
+}
+
+async fn until_routed(ctx: &Context, app: &App) -> Outcome {
+    let status = observed(ctx, app).await?.status.unwrap_or_default();
+    let Some(message) = facts::route_refusal(&status.conditions) else { return Ok(()) };
+    Err(because(Reason::Refused, format!("the change is saved in the App, but its route has not changed: {message}")))
+}

@@ -1,7 +1,8 @@
 //! Apps, from source to a release that runs: the verbs `app …`, and the family as a part of an executable.
 //!
-//! [`ops`] does what a verb does. `cli` parses flags, reads the user's files and prints. [`api`] does the same over
-//! HTTP. What decides is in `bko_apps_core`.
+//! Each feature has a folder, in which `cli` parses flags and prints, `api` declares the endpoints, `ops` does their
+//! work, and `pages` has its part of the dashboard. The modules `cli`, [`api`] and [`ops`] here hold what all features
+//! share. The decisions are in `bko_apps_core`.
 
 pub use api::API;
 pub use cli::APPS;
@@ -15,12 +16,12 @@ pub mod data;
 pub mod deploy;
 mod import;
 pub mod logs;
-pub mod monitoring;
+mod monitoring;
 pub mod ops;
-pub mod previews;
-pub mod processes;
+mod previews;
+mod processes;
 pub mod projects;
-pub mod rehearsals;
-pub mod repositories;
+mod rehearsals;
+mod repositories;
 pub mod routing;
 pub mod settings;

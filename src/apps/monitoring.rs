@@ -4,4 +4,4 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
-pub mod ops;
+pub(crate) mod ops;

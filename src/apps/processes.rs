@@ -2,5 +2,5 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
-pub mod ops;
+pub(crate) mod ops;
 pub(crate) mod wire;

@@ -112,7 +112,7 @@ impl Caches {
     }
 
     /// The same by way of a Cell. A second Cell that names a granted namespace gets nothing by that.
-    pub fn cell_access(&self, cell: &Cell) -> Access {
+    pub(crate) fn cell_access(&self, cell: &Cell) -> Access {
         match self.grants.of_cell(cell) {
             Access::Granted => self.access(&cell.spec.namespace),
             other => other,
@@ -120,13 +120,13 @@ impl Caches {
     }
 
     /// Calls `listener` with each namespace whose access has changed, for as long as `owner` lives.
-    pub fn on_access<T: Send + Sync + 'static>(&self, owner: &Arc<T>, listener: fn(&T, &str)) {
+    pub(crate) fn on_access<T: Send + Sync + 'static>(&self, owner: &Arc<T>, listener: fn(&T, &str)) {
         let owner = Arc::downgrade(owner);
         self.grants.listen(Arc::new(move |namespace| owner.upgrade().iter().for_each(|it| listener(it, namespace))));
     }
 
     /// Has the rights in a namespace reviewed soon. It is called after a 403.
-    pub fn recheck(&self, namespace: &str) {
+    pub(crate) fn recheck(&self, namespace: &str) {
         self.grants.recheck(namespace);
     }
 

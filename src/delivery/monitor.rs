@@ -45,8 +45,7 @@ impl Monitor {
     }
 
     /// Names the queue whose passes remove sent events from the statuses.
-    #[doc(hidden)]
-    pub fn acknowledge_lineage_through(&self, passes: &Queue) {
+    pub(crate) fn acknowledge_lineage_through(&self, passes: &Queue) {
         if let Some(lineage) = &self.lineage {
             lineage.acknowledge_through(passes.clone());
         }
@@ -95,7 +94,12 @@ fn follow_lineage(context: &Arc<Context>) {
 
 impl Context {
     /// Counts a status that has replaced the object's. Only one writer can do that, so nothing counts twice.
-    pub fn status_stored(&self, object: &PackageDeployment, new: &PackageDeploymentStatus, _package: Option<&Package>) {
+    pub(crate) fn status_stored(
+        &self,
+        object: &PackageDeployment,
+        new: &PackageDeploymentStatus,
+        _package: Option<&Package>,
+    ) {
         let (metrics, old) = (&self.monitor.metrics, object.status.clone().unwrap_or_default());
         let stalled = |status: &PackageDeploymentStatus| condition::is_true(&status.conditions, condition::STALLED);
         if stalled(new) && !stalled(&old) {
@@ -108,8 +112,7 @@ impl Context {
 
     /// Updates the lineage record in the status that a pass is about to store. It does no IO.
     /// `deployments` are the object's own in the namespaces that are `readable`.
-    #[doc(hidden)]
-    pub fn record_lineage(
+    pub(crate) fn record_lineage(
         &self,
         object: &PackageDeployment,
         package: Option<&Package>,

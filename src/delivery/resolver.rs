@@ -103,7 +103,7 @@ impl Failure {
     }
 
     /// Whether the package was found, and failed the signature policy.
-    pub fn is_of_signature(&self) -> bool {
+    pub(crate) fn is_of_signature(&self) -> bool {
         matches!(self.reason, reason::UNSIGNED | reason::SIGNATURE_REFUSED | reason::SIGNATURE_LOOKUP_FAILED)
     }
 }

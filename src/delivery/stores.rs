@@ -22,7 +22,7 @@ pub use crate::caches::secrets::Secrets;
 use crate::context::Context;
 
 /// The reason while the rights in a store's namespace are not known yet. It is no finding: write nothing.
-pub const ACCESS_PENDING: &str = "AccessPending";
+pub(crate) const ACCESS_PENDING: &str = "AccessPending";
 
 /// The stores of a package.
 #[derive(Debug)]

@@ -120,7 +120,7 @@ pub struct Pollers {
 
 /// Why a reconcile is tried again.
 #[derive(Debug, thiserror::Error)]
-pub enum ReconcileError {
+pub(crate) enum ReconcileError {
     /// An object could not be written or read.
     #[error("{verb} {object}: {}", describe(.source))]
     Object {

@@ -18,7 +18,7 @@ use crate::projects::view::situation::Situation;
 /// A value, and what its operation has reported.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "{T}WithEvents")]
-pub struct Reported<T> {
+pub(crate) struct Reported<T> {
     /// The value.
     #[serde(flatten)]
     pub value: T,
@@ -29,7 +29,7 @@ pub struct Reported<T> {
 /// A value, and the version that a write may be based on.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "Versioned{T}")]
-pub struct Versioned<T> {
+pub(crate) struct Versioned<T> {
     /// The value.
     #[serde(flatten)]
     pub value: T,
@@ -92,7 +92,7 @@ impl From<&App> for Project {
 /// A project to make, or to mend.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewProject {
+pub(crate) struct NewProject {
     /// Its name.
     #[schemars(pattern("^[a-z]([a-z0-9-]{0,28}[a-z0-9])?$"))]
     pub name: String,
@@ -104,7 +104,7 @@ pub struct NewProject {
 /// How much of a project goes.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Destruction {
+pub(crate) struct Destruction {
     /// Whether its namespace does, with all volumes, add-ons and config vars.
     #[serde(default)]
     pub delete_data: bool,
@@ -112,7 +112,7 @@ pub struct Destruction {
 
 /// A project that has been made.
 #[derive(Debug, Serialize, JsonSchema)]
-pub struct CreatedProject {
+pub(crate) struct CreatedProject {
     /// Its name.
     pub project: String,
     /// What it has.
@@ -132,21 +132,21 @@ pub struct Wait {
 /// Whether a project's images may run as root.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RootConsent {
+pub(crate) struct RootConsent {
     /// Whether they may.
     pub allowed: bool,
 }
 
 /// What came of that.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct RootEffect {
+pub(crate) struct RootEffect {
     /// What follows, if anything does.
     pub effect: Option<Effect>,
 }
 
 /// A release, and how it differs from the one that was live before it.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct ReleaseDetail {
+pub(crate) struct ReleaseDetail {
     /// The release.
     pub release: Release,
     /// The process types that came and went with it.
@@ -167,7 +167,7 @@ pub struct Cancelled {
 
 /// The config vars, without their values.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct ConfigVars {
+pub(crate) struct ConfigVars {
     /// For `If-Match`.
     pub version: String,
     /// Their names.
@@ -176,7 +176,7 @@ pub struct ConfigVars {
 
 /// An archive in a project's part of the source store.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct StoredSource {
+pub(crate) struct StoredSource {
     /// Its SHA-256 in hex.
     pub sha256: String,
     /// Whether it is there.
@@ -186,7 +186,7 @@ pub struct StoredSource {
 /// Hosts to add, with at most one way to their certificate. It has no `Debug`, since it may hold a key.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct NewDomains {
+pub(crate) struct NewDomains {
     /// Such as `www.example.com`.
     #[schemars(length(min = 1, max = MOST_NAMED))]
     pub hosts: Vec<String>,
@@ -205,14 +205,14 @@ pub struct NewDomains {
 
 /// The hosts that were added.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct AddedDomains {
+pub(crate) struct AddedDomains {
     /// The state of each.
     pub domains: Vec<DomainStatus>,
 }
 
 /// The hosts that were removed.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct RemovedDomains {
+pub(crate) struct RemovedDomains {
     /// Their names.
     pub removed: Vec<String>,
 }
@@ -220,7 +220,7 @@ pub struct RemovedDomains {
 /// The maintenance page.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Maintenance {
+pub(crate) struct Maintenance {
     /// Whether the project's hosts show it.
     pub enabled: bool,
 }
@@ -228,7 +228,7 @@ pub struct Maintenance {
 /// Who may open an app.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct AccessMode {
+pub(crate) struct AccessMode {
     /// In one word.
     pub access: Access,
 }
@@ -251,7 +251,7 @@ pub(crate) struct AppExposure {
 /// A volume to make.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct NewVolume {
+pub(crate) struct NewVolume {
     /// Its name.
     pub name: String,
     /// Such as `1Gi`.
@@ -269,7 +269,7 @@ pub struct NewVolume {
 /// The new size of a volume.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct VolumeSize {
+pub(crate) struct VolumeSize {
     /// Such as `5Gi`.
     pub size: String,
 }
@@ -277,7 +277,7 @@ pub struct VolumeSize {
 /// A volume that was deleted.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct DeletedVolume {
+pub(crate) struct DeletedVolume {
     /// Whether its claim stays, with the data.
     pub claim_kept: bool,
 }

@@ -27,7 +27,6 @@ pub trait Environment: Send + Sync {
     fn image<'a>(&'a self, reference: &'a str, credentials: &'a [String], nodes: &'a [String]) -> Lookup<'a, Image>;
 
     /// The same for a query, whose user takes the place of the image's.
-    #[doc(hidden)]
     fn queried_image<'a>(&'a self, query: &'a ImageQuery, nodes: &'a [String]) -> Lookup<'a, Image> {
         if query.user.is_some() { unanswered() } else { self.image(&query.reference, &query.credentials, nodes) }
     }
@@ -92,7 +91,6 @@ pub trait Environment: Send + Sync {
     }
 
     /// The subject and the author of a commit.
-    #[doc(hidden)]
     fn describe_commit<'a>(&'a self, _repository: &'a Repository, _commit: &'a str) -> Lookup<'a, Commit> {
         unanswered()
     }
@@ -128,7 +126,6 @@ pub trait Environment: Send + Sync {
     }
 
     /// Applies the policy for the nodes' disks, for as long.
-    #[doc(hidden)]
     fn disks<'a>(&'a self, _server: &'a Server) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }

@@ -54,6 +54,5 @@ mod traefik;
 pub use args::{ROLE, ServerArgs};
 pub use environment::{DnsAnswer, Environment, Lookup};
 pub use metrics::Metrics;
-#[doc(hidden)]
 pub use registries::Registries;
 pub use server::run;

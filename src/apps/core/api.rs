@@ -71,7 +71,7 @@ pub mod label {
     /// The process type. The pods of a build have none.
     pub const PROCESS: &str = "shpyrd.io/process";
     /// On the objects in a project that lead to a site or to public ports: `site` or `ports`.
-    pub const ENTRANCE: &str = "shpyrd.io/entrance";
+    pub(crate) const ENTRANCE: &str = "shpyrd.io/entrance";
     /// The number of a release.
     pub const RELEASE: &str = "shpyrd.io/release";
     /// On the pods of a process with its own image, or that runs once: a hash of their template.
@@ -116,7 +116,7 @@ pub mod annotation {
     /// On an App: each new value makes a release of the same content.
     pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";
     /// On an App: `PROCESS=NAME,…`, the host names that processes keep although their release gives them none.
-    pub const HOST_NAMES: &str = "shpyrd.io/host-names";
+    pub(crate) const HOST_NAMES: &str = "shpyrd.io/host-names";
     /// On an App: `TYPE,TYPE@` and any text. Each new value releases the sizes of these types, also after a rollback.
     pub const RESIZED_AT: &str = "shpyrd.io/resized-at";
     /// On an App: each new value releases its bindings, also after a rollback.
@@ -164,9 +164,8 @@ pub mod annotation {
     pub const EARLIER_BINDINGS: &str = "shpyrd.io/earlier-bindings";
     /// On a Release: its pods wait until their node can read the pull secrets. As a field of its spec, it would stop
     /// each rollback of the platform.
-    pub const AWAITS_PULL_SECRETS: &str = "shpyrd.io/awaits-pull-secrets";
+    pub(crate) const AWAITS_PULL_SECRETS: &str = "shpyrd.io/awaits-pull-secrets";
     /// On a Release: the registry has deleted its image to free disk space.
-    #[doc(hidden)]
     pub const TRIMMED: &str = "shpyrd.io/trimmed";
     /// On an add-on or a Volume: each new value asks for a backup.
     pub const BACKUP_AT: &str = "shpyrd.io/backup-at";
@@ -191,7 +190,6 @@ pub mod annotation {
 /// The type of the one condition that every kind has. Its reason says what goes on, or what is wrong.
 pub const READY: &str = "Ready";
 /// The type and reason of the condition that a running App has in a restore drill.
-#[doc(hidden)]
 pub const DRILL: &str = "Drill";
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -199,7 +197,6 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 /// Compiles the JSON code of our kinds once, for all crates that depend on this one. Nothing calls it.
-#[doc(hidden)]
 pub fn instantiate_kinds() {
     bko_base::json::instantiate::<App>();
     bko_base::json::instantiate::<Build>();

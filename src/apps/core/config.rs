@@ -187,11 +187,9 @@ impl Size {
 }
 
 /// The name that stands for having no size.
-#[doc(hidden)]
 pub const DEFAULT_SIZE: &str = "default";
 
 /// The size that a spec names. `default` is none, unless the installation has a size of that name.
-#[doc(hidden)]
 pub fn named_size<'a>(size: Option<&'a String>, config: &Config) -> Option<&'a String> {
     size.filter(|name| *name != DEFAULT_SIZE || config.sizes.contains_key(DEFAULT_SIZE))
 }

@@ -9,7 +9,8 @@ use bko_base::printable;
 use k8s_openapi::api::core::v1::Secret;
 use kube_core::ResourceExt as _;
 
-pub use self::paths::{has_paths, touches};
+pub(crate) use self::paths::has_paths;
+pub use self::paths::touches;
 pub use self::webhook::webhook_concerns;
 use crate::api::annotation::{DEPLOYED_AT, HELD};
 use crate::api::{App, Connection, ForgeKind, HeadState};
@@ -110,7 +111,7 @@ pub fn console_url(config: &Config) -> Option<String> {
 }
 
 /// The dashboard's page of a build.
-pub fn build_url(config: &Config, app: &str, build: u32) -> Option<String> {
+pub(crate) fn build_url(config: &Config, app: &str, build: u32) -> Option<String> {
     Some(format!("{}/ui/apps/{app}/builds/{build}", console_url(config)?))
 }
 

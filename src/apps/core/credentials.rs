@@ -112,7 +112,7 @@ pub fn write(secret: &mut Secret, logins: &[Login]) {
 }
 
 /// The key with the `token` or the `username` for a repository.
-pub fn git_key(url: &str, part: &str) -> String {
+pub(crate) fn git_key(url: &str, part: &str) -> String {
     format!("git-{}-{part}", hex::encode(&Sha256::digest(origin(url))[..16]))
 }
 

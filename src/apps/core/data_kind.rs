@@ -221,7 +221,6 @@ impl AddonKind {
     }
 
     /// How a client connects to the add-on's server, if the kind has one in the project.
-    #[doc(hidden)]
     pub const fn endpoint(self) -> Option<Endpoint> {
         self.row().endpoint
     }

@@ -45,7 +45,7 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// Hosts, certificates, sign-in and sleep are those of the app's main Ingress alone.
 pub const SIDE_ROUTE_LABEL: &str = "shpyrd.io/side-route";
 /// On the objects of a site's route: the name of the site. Each site has its own Ingress, Service and EndpointSlice.
-pub const SITE_LABEL: &str = "shpyrd.io/site";
+pub(crate) const SITE_LABEL: &str = "shpyrd.io/site";
 /// On the same objects: the name of the app, by which the controller finds the routes of sites that the App has lost.
 pub const SITE_OF_LABEL: &str = "shpyrd.io/site-of";
 
@@ -58,7 +58,6 @@ pub mod provided {
     /// Lets everybody pass, and names those who have signed in.
     pub const IDENTIFIED: &str = "identified@file";
     /// The first step of both sign-ins. Alone, it only removes forged headers, whatever punctuation their names have.
-    #[doc(hidden)]
     pub const RECALL: &str = "recall@file";
     /// A chain of checks, each of which holds a request while its app sleeps.
     pub const WAKING: &str = "waking@file";
@@ -100,7 +99,7 @@ pub mod provided {
 /// Annotations of an Ingress in [`NAMESPACE`].
 pub mod annotation {
     /// `UID/GENERATION` of the App that asks for its sign-in. A public app's has none.
-    pub const ACCESS_OF: &str = "shpyrd.io/access-of";
+    pub(crate) const ACCESS_OF: &str = "shpyrd.io/access-of";
     /// Its [`super::CertificateRequest`]s, as a JSON list.
     pub const CERTIFICATES: &str = "shpyrd.io/certificates";
     /// Its [`super::SleepState`]. The Ingress of `web` has it exactly while it has the waking check.
@@ -108,9 +107,9 @@ pub mod annotation {
     /// `page`, if a browser is shown a page while the app wakes.
     pub const RESUMING: &str = "shpyrd.io/resuming";
     /// The number of this sleep of its app.
-    pub const SLEEP_NUMBER: &str = "shpyrd.io/sleep-number";
+    pub(crate) const SLEEP_NUMBER: &str = "shpyrd.io/sleep-number";
     /// A hash of what its app was asked to run when it became drowsy. Another request wakes it.
-    pub const SLEEP_BASIS: &str = "shpyrd.io/sleep-basis";
+    pub(crate) const SLEEP_BASIS: &str = "shpyrd.io/sleep-basis";
     /// On the EndpointSlice instead: it follows the instances of `web`.
     pub const INSTANCES: &str = "shpyrd.io/follows-instances";
     /// On the Deployment of `web` instead: the number of the last sleep from which it was woken.
@@ -160,8 +159,7 @@ pub fn route_name(app: &str) -> String {
 
 /// The name of a site's Ingress, Service and EndpointSlice. It begins with a hash of the app, by which logs and
 /// counters find the site's app.
-#[doc(hidden)]
-pub fn site_route_name(app: &str, site: &str) -> String {
+pub(crate) fn site_route_name(app: &str, site: &str) -> String {
     let hash = hex::encode(Sha256::digest(format!("{app}/{site}")));
     format!("site-{}-{}-{}", owner_hash(&service_name(app)), cut(site, 26), &hash[..10])
 }
@@ -182,7 +180,6 @@ pub fn site_service_prefix(service: &str) -> String {
 }
 
 /// The site that an object in the edge's namespace belongs to. Those of `web` have none.
-#[doc(hidden)]
 pub fn site_of(object: &Value) -> Option<&str> {
     Live(object).label(SITE_LABEL)
 }
@@ -192,8 +189,7 @@ pub fn redirect_name(app: &str) -> String {
     redirect_of_route(&route_name(app))
 }
 
-#[doc(hidden)]
-pub fn redirect_of_route(route: &str) -> String {
+pub(crate) fn redirect_of_route(route: &str) -> String {
     format!("redirect-{route}")
 }
 
@@ -202,13 +198,12 @@ pub fn challenge_name(app: &str) -> String {
     challenge_of_route(&route_name(app))
 }
 
-#[doc(hidden)]
-pub fn challenge_of_route(route: &str) -> String {
+pub(crate) fn challenge_of_route(route: &str) -> String {
     format!("acme-{route}")
 }
 
 /// Whether an object has the [`SIDE_ROUTE_LABEL`].
-pub fn is_side_route(object: &Value) -> bool {
+pub(crate) fn is_side_route(object: &Value) -> bool {
     Live(object).label(SIDE_ROUTE_LABEL) == Some("true")
 }
 

@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::api::{READY, RESTORED};
 
 /// The condition of an App while the API server refuses a write. Its reason is the kind of the refused object.
-pub const REFUSED_KIND: &str = "RefusedKind";
+pub(crate) const REFUSED_KIND: &str = "RefusedKind";
 /// The condition of restored data whose message is the backup's name. It is true if that backup was verified.
 pub const VERIFIED_ORIGIN: &str = "VerifiedOrigin";
 

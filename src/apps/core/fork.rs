@@ -13,30 +13,23 @@ use crate::api::App;
 use crate::{preview, project};
 
 /// On the App of a preview: the id of the project whose cache it may read. Without the account it opens nothing.
-pub const CACHE_OF: &str = "shpyrd.io/cache-of";
+pub(crate) const CACHE_OF: &str = "shpyrd.io/cache-of";
 
 fn account(id: &str) -> String {
     format!("fork.{}", project::build_account(id))
 }
 
-/// The value of [`CACHE_OF`] for a preview, and the ServiceAccount for its namespace. None if the preview's name is
-/// shortened, since the farm then cannot tell its parent.
-pub fn lend(parent: &App, preview: &str) -> Option<(String, Value)> {
-    preview.strip_prefix(parent.metadata.name.as_deref()?)?.strip_prefix("-pr-")?.parse::<u32>().ok()?;
-    Some(of_own_branch(parent, preview))
-}
-
 /// The value of [`CACHE_OF`] and the ServiceAccount for a preview of the repository's own branch. Every such preview
 /// gets the account, since it also opens the internet to the preview's build daemon. The farm takes a preview with a
 /// shortened name for a fork of a project that does not exist, so that preview begins with an empty cache.
-pub fn of_own_branch(parent: &App, preview: &str) -> (String, Value) {
+pub(crate) fn of_own_branch(parent: &App, preview: &str) -> (String, Value) {
     let id = project::id(parent);
     let account = tenancy::service_account(project::metadata(preview, &account(&id)));
     (id, json::to_value(&account))
 }
 
 /// The Job of a build, which for a preview is an untrusted one.
-pub fn confine(mut job: Job, app: &App) -> Job {
+pub(crate) fn confine(mut job: Job, app: &App) -> Job {
     let is_preview = preview::parent(&app.metadata).is_some();
     let Some(pod) = job.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()).filter(|_| is_preview) else {
         return job;
@@ -72,7 +65,7 @@ mod tests {
     #[test]
     fn a_preview_builds_untrusted_and_with_the_parents_cache_only_if_that_is_lent() {
         let parent = app(json!({"name": "shop", "namespace": "app-shop", "uid": "1"}));
-        let (id, account) = lend(&parent, "shop-pr-7").unwrap();
+        let (id, account) = of_own_branch(&parent, "shop-pr-7");
         assert_eq!(account["metadata"]["name"], format!("fork.build-{}", project::id(&parent)));
         assert_eq!(account["metadata"]["namespace"], "app-shop-pr-7");
         let (labels, annotations) = (json!({preview::PARENT: "shop"}), json!({CACHE_OF: id}));
@@ -81,6 +74,5 @@ mod tests {
         assert_eq!(lent, (account["metadata"]["name"].clone(), untrusted.clone()));
         assert_eq!(confined(json!({"labels": labels})), (json!("build-own"), untrusted));
         assert_eq!(confined(json!({"annotations": annotations})), (json!("build-own"), Value::Null));
-        assert!(lend(&parent, "sho-1a2b-pr-7").is_none() && lend(&parent, "shop-pr-x-pr-7").is_none());
     }
 }

@@ -51,48 +51,36 @@ use kube_core as core;
 
 pub mod affinity;
 pub mod api;
-#[doc(hidden)]
 pub mod backup_stop;
 pub mod bindings;
 pub mod buildpacks;
-#[doc(hidden)]
 pub mod claims;
 pub mod command;
 pub mod config;
 pub mod connection;
 pub mod credentials;
-#[doc(hidden)]
 pub mod data_kind;
 pub mod data_loss;
 mod default_images;
-#[doc(hidden)]
 pub mod disk;
 pub mod edge;
-#[doc(hidden)]
 pub mod facts;
-#[doc(hidden)]
 pub mod failures;
-#[doc(hidden)]
 pub mod fit;
 pub mod foreign_files;
 pub mod fork;
 pub mod grants;
 pub mod image;
-#[doc(hidden)]
 pub mod image_copy;
 pub mod job;
 pub mod kinds;
 pub mod launcher;
-#[doc(hidden)]
 pub mod log_lines;
-#[doc(hidden)]
 pub mod marker;
 pub mod mounts;
-#[doc(hidden)]
 pub mod no_cache;
 pub mod ports;
 pub mod preview;
-#[doc(hidden)]
 pub mod priority;
 pub mod private_images;
 pub mod procfile;
@@ -108,7 +96,6 @@ pub mod restore_point;
 pub mod rollback;
 pub mod root;
 pub mod schedule;
-#[doc(hidden)]
 pub mod scheduler;
 pub mod scratch;
 pub mod settings_file;
@@ -116,12 +103,9 @@ pub mod sites;
 pub mod stores;
 pub mod switches;
 pub mod template;
-#[doc(hidden)]
 pub mod update_point;
 pub mod validate;
-#[doc(hidden)]
 pub mod volume_fill;
-#[doc(hidden)]
 pub mod volume_moves;
 mod written;
 

@@ -8,9 +8,9 @@ use bko_base::template::Template;
 /// A stage, a reason or a process type, and what holds it up.
 pub const DETAILED: Template<2> = Template("{}: {}");
 /// A build's number and what it does.
-pub const BUILD_STATE: Template<2> = Template("build {} {}");
+pub(crate) const BUILD_STATE: Template<2> = Template("build {} {}");
 /// A build's number and its obstacle.
-pub const BUILD_WAITS: Template<2> = Template("build {}: {}");
+pub(crate) const BUILD_WAITS: Template<2> = Template("build {}: {}");
 /// The release whose release command runs.
 pub const COMMAND_RUNS: Template<1> = Template("the release command of v{} runs");
 /// A release and the obstacle of its release command.

@@ -15,9 +15,7 @@ mod limits;
 mod making;
 mod message;
 mod plan;
-#[doc(hidden)]
 pub mod sizes;
-#[doc(hidden)]
 pub mod sleep;
 mod terms;
 #[cfg(test)]
@@ -32,10 +30,10 @@ pub use self::approvals::{Approval, approvals, approve};
 pub use self::limits::{DEFAULT_TTL, Limits, check};
 pub use self::making::Preview;
 pub use self::message::Message;
-#[doc(hidden)]
 pub use self::message::not_copied;
 pub use self::plan::{Observed, Plan, Question, plan};
-pub use self::terms::{Terms, confine};
+pub use self::terms::Terms;
+pub(crate) use self::terms::confine;
 pub use self::variables::Variables;
 use crate::api::App;
 use crate::project::LONGEST_NAME;

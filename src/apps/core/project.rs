@@ -291,7 +291,6 @@ pub fn objects(app: &str, config: &Config) -> Vec<Value> {
 }
 
 /// The metadata of an object in an app's project that has no owner.
-#[doc(hidden)]
 pub fn metadata(app: &str, name: &str) -> ObjectMeta {
     parts::metadata(&namespace(app), name, &[(label::APP, app)])
 }

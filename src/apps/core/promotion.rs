@@ -14,7 +14,6 @@ use bko_base::json;
 use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
 pub use self::stack::complete as complete_stack;
 use crate::api::{App, Declared, Exposure, HealthCheck, Image, ImageConfig, Process, ReleaseSpec};
 use crate::config::REGISTRY;

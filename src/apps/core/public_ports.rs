@@ -57,8 +57,7 @@ pub struct Offer {
     pub node_addresses: Vec<String>,
 }
 
-#[doc(hidden)]
-pub const fn transport_name(transport: Transport) -> &'static str {
+pub(crate) const fn transport_name(transport: Transport) -> &'static str {
     match transport {
         Transport::Tcp => "tcp",
         Transport::Udp => "udp",
@@ -67,7 +66,6 @@ pub const fn transport_name(transport: Transport) -> &'static str {
 
 impl Port {
     /// None if the number is out of range.
-    #[doc(hidden)]
     pub fn of(declared: &PublicPort) -> Option<Self> {
         let number = u16::try_from(declared.port).ok().filter(|number| *number != 0)?;
         Some(Self { number, transport: declared.transport })
@@ -86,8 +84,7 @@ impl Port {
     }
 
     /// The command with which an administrator grants it.
-    #[doc(hidden)]
-    pub fn grant_command(self, app: &str) -> String {
+    pub(crate) fn grant_command(self, app: &str) -> String {
         format!("bko-install app grant-port {self} --app {app}")
     }
 }

@@ -8,7 +8,6 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::{Build, BuildPhase};
 
 /// The condition of a started Build whose pod does not start.
-#[doc(hidden)]
 pub const STALLED: &str = "Stalled";
 /// The reason of that condition when no node takes the pod.
 pub(crate) const UNSCHEDULABLE: &str = "Unschedulable";
@@ -18,7 +17,6 @@ const LONGEST_PREVIEW_DELAY: SignedDuration = SignedDuration::from_mins(5);
 const MAX_NAMES: usize = 3;
 
 /// A build in the queue.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Entry<'a> {
     /// The build.
@@ -50,7 +48,6 @@ impl<'a> Entry<'a> {
 }
 
 /// The unfinished builds at one moment, one for each project.
-#[doc(hidden)]
 pub struct BuildQueue<'a> {
     started: Vec<Entry<'a>>,
     /// People's deploys, then new commits, then previews. Within each group, the oldest comes first.

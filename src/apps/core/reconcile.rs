@@ -82,7 +82,6 @@ use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, 
 use serde_json::Value;
 
 pub use self::masking::clean_log;
-#[doc(hidden)]
 pub use self::pass::plan_within;
 pub use self::pass::{gone, notices, plan, plan_in_queue, refused, refused_kind, wake};
 pub use self::route::{follow_instances, guard, has_access, sites_have_access};
@@ -247,12 +246,10 @@ pub enum Question {
     /// Bytes that nobody can guess.
     Random,
     /// Several images at once. Each answer goes into [`Answers::images`] under [`ImageQuery::key`].
-    #[doc(hidden)]
     Images(Vec<ImageQuery>),
 }
 
 /// One image of a question.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 pub struct ImageQuery {
     /// Its reference, with a tag or a digest.
@@ -327,13 +324,11 @@ impl Unavailable {
     const RATE_LIMITED: &str = "rate limit: ";
 
     /// The answer of a forge whose rate limit is reached.
-    #[doc(hidden)]
     pub fn rate_limited(why: &str) -> Self {
         Self::Away(format!("{}{why}", Self::RATE_LIMITED))
     }
 
     /// Whether a forge has refused the question for its rate limit.
-    #[doc(hidden)]
     pub fn is_rate_limit(&self) -> bool {
         matches!(self, Self::Away(why) if why.starts_with(Self::RATE_LIMITED))
     }

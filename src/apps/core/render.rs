@@ -37,7 +37,6 @@ pub(crate) use process::{
     Pace, autoscaler, budget, cron_job, deployment, has_same_pods, instances, release_job, single_run,
 };
 pub(crate) use standby::{standby_job, standby_order};
-#[doc(hidden)]
 pub use volume_owner::as_owner_of;
 pub(crate) use volumes::{AGENT_CONTAINER, FILL_CONTAINER, beside, fill_volumes, neighbours, withhold};
 
@@ -65,7 +64,6 @@ pub(crate) fn labelled(mut metadata: ObjectMeta, name: &str, value: impl ToStrin
 }
 
 /// Requests and limits in the type that a container has.
-#[doc(hidden)]
 pub fn requirements(resources: &Resources) -> ResourceRequirements {
     let [requests, limits] = [&resources.requests, &resources.limits]
         .map(|list| Some(list.iter().map(|(name, amount)| (name.clone(), Quantity(quantity::text(amount)))).collect()));

@@ -8,18 +8,15 @@ use crate::bindings::AddonKind;
 use crate::data_kind::DataKind;
 
 /// The longest name of an add-on.
-#[doc(hidden)]
 pub const LONGEST_NAME: usize = 40;
 const BEFORE: &str = "-before-v";
 
 /// A name without the ending that [`copy_name`] adds.
-#[doc(hidden)]
-pub fn original_name(name: &str) -> &str {
+pub(crate) fn original_name(name: &str) -> &str {
     name.split(BEFORE).next().unwrap_or_default()
 }
 
 /// The name, of at most `longest` bytes, of a copy with the data from before a release.
-#[doc(hidden)]
 pub fn copy_name(original: &str, longest: usize, release: u32, attempt: u32) -> String {
     let end = if attempt > 1 { format!("{BEFORE}{release}-{attempt}") } else { format!("{BEFORE}{release}") };
     let start = original_name(original);
@@ -119,7 +116,7 @@ impl Moves {
     }
 
     /// The App's bindings, so that its next deploy stays with the databases to which those of a release are moved.
-    pub fn for_app(&self, of_app: &[Binding], of_release: &[Binding]) -> Vec<Binding> {
+    pub(crate) fn for_app(&self, of_app: &[Binding], of_release: &[Binding]) -> Vec<Binding> {
         let mut all = self.apply(of_app);
         for new in of_release.iter().filter_map(|binding| self.of(binding)) {
             match all.iter_mut().find(|binding| binding.variables() == new.variables()) {

@@ -15,15 +15,14 @@ use crate::project;
 use crate::validate::problem::Problem;
 
 /// The `timeout` of a new schedule that names none.
-pub const DEFAULT_TIMEOUT: &str = "1h";
+pub(crate) const DEFAULT_TIMEOUT: &str = "1h";
 /// The zone of a schedule that names none.
-pub const DEFAULT_ZONE: &str = "UTC";
+pub(crate) const DEFAULT_ZONE: &str = "UTC";
 /// On an App, before a process type: any text. It asks for one run, and the controller removes it when it has acted.
 pub const START: &str = "shpyrd.io/start.";
 /// On an App, before a process type: the name of a run that is to end.
 pub const STOP: &str = "shpyrd.io/stop.";
 /// On an App, before a process type: any text. While it is there, the schedule starts no run. A deploy leaves it alone.
-#[doc(hidden)]
 pub const PAUSED: &str = "shpyrd.io/paused.";
 /// How late a run may still begin.
 pub(crate) const LATEST_START_SECONDS: i64 = 600;

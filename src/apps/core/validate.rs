@@ -28,7 +28,6 @@ pub use processes::{RELEASE, WEB};
 pub use types::resolve;
 pub(crate) use types::{Past, is_bare, is_run_by_hand};
 pub use values::{LONGEST_VARIABLE, Total, value};
-#[doc(hidden)]
 pub use variable_name::RESERVED;
 pub use variable_name::variable;
 

@@ -56,7 +56,6 @@ pub fn reverted<'a>(present: &'a AppSpec, new: &'a AppSpec) -> Option<(&'a str, 
 ///
 /// # Errors
 /// It would return to such a volume.
-#[doc(hidden)]
 pub fn check(present: &AppSpec, place: &str, new: &AppSpec, switch_to: &[String]) -> Result<(), Problem> {
     match reverted(present, new) {
         Some((copy, other)) if switch_to.iter().all(|agreed| agreed != other) => {

@@ -1,6 +1,6 @@
 //! The operations of add-ons and volumes, which the endpoints call.
 
-pub(crate) mod addons;
+pub mod addons;
 pub(crate) mod bindings;
 pub(crate) mod data;
 pub(crate) mod disk_limit;

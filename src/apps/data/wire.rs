@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 /// An add-on to make. It has no `Debug`, since it may hold a password.
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewResource {
+pub(crate) struct NewResource {
     /// Its kind.
     pub kind: AddonKind,
     /// Its name.
@@ -23,7 +23,7 @@ pub struct NewResource {
 /// How much of an add-on goes.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ResourceDeletion {
+pub(crate) struct ResourceDeletion {
     /// Whether its data does. That needs the right to manage the project.
     #[serde(default)]
     pub delete_data: bool,
@@ -31,7 +31,7 @@ pub struct ResourceDeletion {
 
 /// A backup that has been asked for.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct BackupRequest {
+pub(crate) struct BackupRequest {
     /// The `request` that it has in the database's list of backups, once it has begun.
     pub request: String,
 }
@@ -39,7 +39,7 @@ pub struct BackupRequest {
 /// An add-on to attach.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewBinding {
+pub(crate) struct NewBinding {
     /// Its kind.
     pub kind: AddonKind,
     /// Its name.
@@ -56,7 +56,7 @@ pub struct NewBinding {
 /// What goes with the removal of a binding.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Detachment {
+pub(crate) struct Detachment {
     /// A note for the release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,

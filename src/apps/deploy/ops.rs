@@ -2,15 +2,15 @@
 
 pub(crate) mod cache;
 pub(crate) mod cancel;
-pub(crate) mod cause;
-pub(crate) mod change;
-pub(crate) mod deploy;
+pub mod cause;
+pub mod change;
+pub mod deploy;
 pub(crate) mod follow;
 pub(crate) mod hidden;
 pub(crate) mod image_updates;
-pub(crate) mod order;
+pub mod order;
 pub(crate) mod promote;
-pub(crate) mod rollback;
+pub mod rollback;
 pub(crate) mod store;
 pub(crate) mod unsaved;
 pub(crate) mod unused;

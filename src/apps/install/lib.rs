@@ -16,7 +16,6 @@ mod images;
 mod private_images;
 mod probe;
 pub mod pull;
-#[doc(hidden)]
 pub mod relayed;
 mod roles;
 mod wildcard;

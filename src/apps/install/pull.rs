@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::{SERVICE, excerpt};
 
 /// Whether each node reaches the registry.
-pub const PULL: Check = Check::new(400, "registry-pull");
+pub(crate) const PULL: Check = Check::new(400, "registry-pull");
 
 /// What came of a pull.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

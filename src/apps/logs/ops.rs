@@ -1,4 +1,4 @@
 //! The operations of logs, which the endpoints call.
 
-pub(crate) mod drains;
+pub mod drains;
 pub(crate) mod logs;

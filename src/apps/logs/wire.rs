@@ -12,7 +12,7 @@ use crate::ops::Event;
 /// Which lines of instances are wanted.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct LogsQuery {
+pub(crate) struct LogsQuery {
     /// Only those of this process type.
     pub process: Option<String>,
     /// Also those to come, from new instances too.
@@ -35,7 +35,7 @@ pub struct LogsQuery {
 /// The format of a log.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// A line of JSON for each line.
     Json,
 }
@@ -43,7 +43,7 @@ pub enum LogFormat {
 /// Which lines of a build are wanted.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BuildLogQuery {
+pub(crate) struct BuildLogQuery {
     /// Also those to come, until the build ends.
     #[serde(default)]
     pub follow: bool,
@@ -102,7 +102,7 @@ pub(crate) struct BuildLinesQuery {
 /// A line after which its log can be resumed.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "AppLogLine")]
-pub struct Line {
+pub(crate) struct Line {
     /// To pass as `after`. Of the lines that the log of instances begins with, only the last has one.
     pub id: Option<String>,
     /// When an instance has printed it, in RFC 3339.
@@ -120,7 +120,7 @@ pub struct Line {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "StreamLine")]
-pub enum Item {
+pub(crate) enum Item {
     /// The first line: the console's time.
     Began(#[schemars(with = "String")] Timestamp),
     /// Progress, a notice or a warning.

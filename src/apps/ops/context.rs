@@ -71,7 +71,7 @@ impl Context {
     }
 
     /// The same, but a write is refused unless what it changes still has this [`version`](super::version::of).
-    pub fn based_on(&self, version: Option<String>) -> Self {
+    pub(crate) fn based_on(&self, version: Option<String>) -> Self {
         Self { version, ..self.clone() }
     }
 
@@ -92,7 +92,7 @@ impl Context {
     }
 
     /// The same, on behalf of the user that the API server takes the client for, unless it has an actor.
-    pub async fn acting_as_caller(&self) -> Self {
+    pub(crate) async fn acting_as_caller(&self) -> Self {
         if self.actor.is_some() {
             return self.clone();
         }

@@ -9,7 +9,7 @@ use super::ops::one_off::Input;
 /// A command, and what it is joined to.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct CommandStart {
+pub(crate) struct CommandStart {
     /// Its words. One that has a space in it is a line for a shell. For an add-on, the arguments of its client.
     pub command: Vec<String>,
     /// What it gets as input.
@@ -26,7 +26,7 @@ pub struct CommandStart {
 /// How a command has ended.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct CommandEnd {
+pub(crate) struct CommandEnd {
     /// Its exit code. It is 126 or 127 for a program that cannot be run or found.
     pub exit_code: i32,
     /// Why it could not start.
@@ -42,7 +42,7 @@ pub struct CommandEnd {
 /// The formats of `pg_dump`. A MariaDB is always exported and imported as SQL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
-pub enum DumpFormat {
+pub(crate) enum DumpFormat {
     /// A compressed archive, for pg_restore
     #[default]
     Custom,
@@ -53,7 +53,7 @@ pub enum DumpFormat {
 /// An export of a database.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct ExportStart {
+pub(crate) struct ExportStart {
     /// What the output is.
     pub format: DumpFormat,
 }
@@ -61,7 +61,7 @@ pub struct ExportStart {
 /// An import into a database.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ImportStart {
+pub(crate) struct ImportStart {
     /// What the input is. SQL runs as it is, in a transaction that the end of the input commits.
     pub format: DumpFormat,
     /// Whether all that the database holds is dropped first. Otherwise it must have no table.
@@ -71,7 +71,7 @@ pub struct ImportStart {
 
 /// An import that is committed.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct ImportEnd {
+pub(crate) struct ImportEnd {
     /// What the database was sent.
     pub bytes: u64,
     /// What may make it answer differently from the dump's source.
@@ -80,11 +80,11 @@ pub struct ImportEnd {
 
 /// A message that has nothing to say.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct NoDetails {}
+pub(crate) struct NoDetails {}
 
 /// How an add-on is signed in to.
 #[derive(Deserialize, Serialize, JsonSchema)]
-pub struct AddonLogin {
+pub(crate) struct AddonLogin {
     /// Its address inside the cluster, with its password.
     pub url: String,
 }

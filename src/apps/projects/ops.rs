@@ -3,9 +3,9 @@
 pub(crate) mod claim;
 pub(crate) mod grants;
 pub(crate) mod health;
-pub(crate) mod inspect;
+pub mod inspect;
 pub(crate) mod kept;
-pub(crate) mod lifecycle;
+pub mod lifecycle;
 pub(crate) mod quota;
 pub(crate) mod rights;
 pub(crate) mod root;

@@ -1,6 +1,6 @@
 //! The operations of routing, which the endpoints call.
 
 pub(crate) mod access;
-pub(crate) mod domains;
+pub mod domains;
 pub(crate) mod maintenance;
 pub(crate) mod public_ports;

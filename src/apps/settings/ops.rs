@@ -1,7 +1,7 @@
 //! The operations of settings, which the endpoints call.
 
 pub(crate) mod app_settings;
-pub(crate) mod config;
+pub mod config;
 pub(crate) mod dotenv;
 pub(crate) mod fit;
 pub(crate) mod process;

@@ -59,7 +59,7 @@ impl Client {
     ///
     /// # Errors
     /// When no token looks like that.
-    pub fn with_token(self, token: &str) -> Outcome<Self> {
+    pub(crate) fn with_token(self, token: &str) -> Outcome<Self> {
         let token = token.trim();
         if !(1..=LONGEST_TOKEN).contains(&token.len()) || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(usage(format!("the token must be 1 to {LONGEST_TOKEN} ASCII characters without spaces")));

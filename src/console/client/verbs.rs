@@ -32,8 +32,6 @@ use crate::Outcome;
 
 /// The verbs of the top level.
 pub const VERBS: Verbs = Verbs::of::<Top>();
-/// `cluster dashboard`, `cluster owner-link`, `cluster reset-two-factor` and `cluster token`.
-pub const CLUSTER_VERBS: Verbs = Verbs::of::<cluster::Verb>();
 
 #[expect(missing_docs, reason = "clap would make it the description of the command above")]
 #[derive(Subcommand)]

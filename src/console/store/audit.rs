@@ -101,7 +101,6 @@ impl Store {
 
     /// Deletes one batch of the entries that are older than `days`, and returns whether there were any. Only age
     /// counts, so no flood of new entries displaces an older one.
-    #[doc(hidden)]
     pub async fn expire_audit(&self, days: u32, now: Timestamp) -> Outcome<bool> {
         let db = self.begin().await?;
         if !db.run("SELECT WHERE pg_try_advisory_xact_lock($1)", &[&EXPIRY_LOCK]).await? {

@@ -37,7 +37,6 @@ const EXPIRING: &str = "
 
 impl Store {
     /// The tokens that are in use, and have expired or will within two weeks.
-    #[doc(hidden)]
     pub async fn expiring_tokens(&self) -> Outcome<Vec<Token>> {
         let db = self.begin().await?;
         let tokens = db.all(&format!("{TOKENS}{EXPIRING}"), &[&None::<&str>]).await?;

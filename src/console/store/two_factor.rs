@@ -54,10 +54,14 @@ const DISABLE: &str = "
   WHERE id = $1::uuid";
 
 /// What a person presents as the second factor. The store accepts each only once.
-#[doc(hidden)]
 pub enum SecondFactor {
     /// The server has verified the code of this time step against this key.
-    Totp { key: Secret, step: i64 },
+    Totp {
+        /// The key of the authenticator app.
+        key: Secret,
+        /// The time step of the code.
+        step: i64,
+    },
     /// A recovery code, as [`Code::parse`] gives it.
     Recovery(Secret),
 }
@@ -82,7 +86,6 @@ impl StoredKey {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// The state of the person with this uuid.
     pub async fn two_factor(&self, person: &str) -> Outcome<TwoFactor> {

@@ -73,7 +73,7 @@ pub mod annotation {
     /// On a migration: a [`Survey`](crate::migrations::survey::Survey) as JSON. Each new value has that tool's table read.
     pub const SURVEY: &str = "datakit.infoblox.dev/survey";
     /// On a package's migration: the object that comes before it.
-    pub const AFTER: &str = "datakit.infoblox.dev/after";
+    pub(crate) const AFTER: &str = "datakit.infoblox.dev/after";
     /// On a package's last migration of a database: each new value has the ledger read.
     pub const RELEASE: &str = "datakit.infoblox.dev/release";
     /// On a package's migration: its path in the package.
@@ -87,19 +87,19 @@ pub mod reason {
     /// The spec is wrong.
     pub const VALIDATION_FAILED: &str = "ValidationFailed";
     /// The package is being fetched.
-    pub const PULLING: &str = "Pulling";
+    pub(crate) const PULLING: &str = "Pulling";
     /// The package could not be fetched.
     pub const PULL_FAILED: &str = "PullFailed";
     /// The package was fetched.
-    pub const PACKAGE_READY: &str = "PackageReady";
+    pub(crate) const PACKAGE_READY: &str = "PackageReady";
     /// No workload can be made of the package.
-    pub const GENERATION_FAILED: &str = "GenerationFailed";
+    pub(crate) const GENERATION_FAILED: &str = "GenerationFailed";
     /// The Job has started.
-    pub const JOB_RUNNING: &str = "JobRunning";
+    pub(crate) const JOB_RUNNING: &str = "JobRunning";
     /// The Deployment is available.
-    pub const DEPLOYMENT_RUNNING: &str = "DeploymentRunning";
+    pub(crate) const DEPLOYMENT_RUNNING: &str = "DeploymentRunning";
     /// The store of a data set exists.
-    pub const STORE_RESOLVED: &str = "StoreResolved";
+    pub(crate) const STORE_RESOLVED: &str = "StoreResolved";
     /// The store of a data set does not exist.
     pub const STORE_NOT_FOUND: &str = "StoreNotFound";
 }

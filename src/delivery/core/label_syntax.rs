@@ -9,18 +9,18 @@ pub const KEY: &str =
 pub const VALUE: &str = "expected at most 63 letters, digits and inner \"-\", \"_\" or \".\"";
 
 /// Whether a text is the key of a label.
-pub fn is_key(key: &str) -> bool {
+pub(crate) fn is_key(key: &str) -> bool {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
     prefix.is_none_or(dns::is_name) && !name.is_empty() && is_value(name)
 }
 
 /// Only an annotation may have capitals in its prefix.
-pub fn is_annotation_key(key: &str) -> bool {
+pub(crate) fn is_annotation_key(key: &str) -> bool {
     is_key(&key.to_ascii_lowercase())
 }
 
 /// Whether a text is the value of a label. It may be empty.
-pub fn is_value(text: &str) -> bool {
+pub(crate) fn is_value(text: &str) -> bool {
     text.len() <= 63 && is_plain(text) && text.trim_matches(['-', '_', '.']) == text
 }
 

@@ -3,7 +3,6 @@
 //! In: a PackageDeployment, its package's data sets, a run. Out: a `RunEvent` of specification 2-0-2. IO: none.
 //! Of a Store, only the metadata and the connector are read, so no event holds one of its values.
 
-#[doc(hidden)]
 pub mod record;
 
 use std::collections::BTreeMap;
@@ -17,7 +16,7 @@ use crate::package::Package;
 use crate::stores::{Dialect, Direction, Link};
 
 /// On a Store: the name that other producers know it by, as `scheme://authority[/database]`.
-pub const NAME_ANNOTATION: &str = "datakit.infoblox.dev/lineage-name";
+pub(crate) const NAME_ANNOTATION: &str = "datakit.infoblox.dev/lineage-name";
 
 const PRODUCER: &str = concat!("pkg:cargo/bko-install@", env!("CARGO_PKG_VERSION"));
 

@@ -86,7 +86,7 @@ pub struct Metadata {
 }
 
 /// The `<N>` of a store's variables `DK_STORE_DSN_<N>` and `DK_STORE_TYPE_<N>`.
-pub fn store_variable(store: &str) -> String {
+pub(crate) fn store_variable(store: &str) -> String {
     store.to_ascii_uppercase().replace(['-', '.'], "_")
 }
 

@@ -13,7 +13,8 @@ use std::collections::BTreeSet;
 use bko_base::fault::Fault;
 use serde::{Deserialize, Serialize};
 
-pub use crate::manifest::image::{is_digest, tag};
+pub(crate) use crate::manifest::image::is_digest;
+pub use crate::manifest::image::tag;
 use crate::manifest::{Connector, DataSet, Files, Migration, Transform};
 pub use allowance::Allowance;
 pub use envelope::{Blob, Config, Envelope, Sealed, Stamp, seal};
@@ -24,7 +25,7 @@ pub const ARTIFACT_TYPE: &str = "application/vnd.infoblox.dk.package.v1";
 /// The largest OCI manifest, in bytes.
 pub const MAX_MANIFEST: u64 = 4 << 20;
 /// The largest config, in bytes.
-pub const MAX_CONFIG: u64 = 1 << 20;
+pub(crate) const MAX_CONFIG: u64 = 1 << 20;
 
 /// Why bytes are not a package. Trying again does not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -113,7 +113,7 @@ impl Metrics {
     }
 
     /// Begins to time a pass. The returned function ends it as `success`, `conflict` or `error`.
-    pub fn begin_pass(&self) -> impl FnOnce(&'static str) {
+    pub(crate) fn begin_pass(&self) -> impl FnOnce(&'static str) {
         let begun = Instant::now();
         move |result| {
             self.pass_seconds.observe(begun.elapsed().as_secs_f64());

@@ -25,7 +25,7 @@ pub async fn stores(client: &Client, namespace: &str) -> Result<Vec<Store>, Fail
 }
 
 /// The Stores of all namespaces.
-pub async fn all_stores(client: &Client) -> Result<Vec<Store>, Failure> {
+pub(crate) async fn all_stores(client: &Client) -> Result<Vec<Store>, Failure> {
     Ok(Api::<Store>::all(client.clone()).list(&ListParams::default()).await.map_err(failure)?.items)
 }
 
@@ -38,7 +38,7 @@ pub async fn locate(client: &Client, cell: Option<&str>, namespace: Option<&str>
 }
 
 /// A Cell's namespace, if it is safe to grant: the Cell's author has chosen it, and the grant is applied unread.
-pub async fn grantable_namespace(client: Client, name: &str, server: &str) -> Result<String, Failure> {
+pub(crate) async fn grantable_namespace(client: Client, name: &str, server: &str) -> Result<String, Failure> {
     let cells = Api::<Cell>::all(client).list(&ListParams::default()).await.map_err(|error| plain(&error))?.items;
     let Some(cell) = cells.iter().find(|cell| cell.name_any() == name) else {
         return Err(failed(format!("Cell \"{name}\" does not exist")).hint("create the Cell, or pass --namespace"));
@@ -59,7 +59,7 @@ pub async fn grantable_namespace(client: Client, name: &str, server: &str) -> Re
 }
 
 /// The namespace of the installed server.
-pub async fn server_namespace(client: Client) -> Result<String, Failure> {
+pub(crate) async fn server_namespace(client: Client) -> Result<String, Failure> {
     let hint = "pass --server-namespace";
     let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", "ClusterRoleBinding"));
     let binding = Api::<DynamicObject>::all_with(client, &kind).get_opt(MANAGER).await;

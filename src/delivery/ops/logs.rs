@@ -82,7 +82,11 @@ pub async fn read(client: &Client, request: Request) -> Result<Events, Failure> 
 }
 
 /// The same, with the kubelet's time and a space before each line. A few lines from before `since` may come too.
-pub async fn read_stamped(client: &Client, request: Request, since: Option<Timestamp>) -> Result<Events, Failure> {
+pub(crate) async fn read_stamped(
+    client: &Client,
+    request: Request,
+    since: Option<Timestamp>,
+) -> Result<Events, Failure> {
     // It is rounded to a second.
     let since = since.and_then(|since| since.checked_sub(SignedDuration::from_secs(1)).ok());
     open(Logs { request, client: client.clone(), is_stamped: true, since }).await

@@ -40,7 +40,7 @@ pub enum Decision<'a> {
 
 /// What another tool has applied.
 #[derive(Debug)]
-pub struct Takeover {
+pub(crate) struct Takeover {
     /// The migrations that its table lists.
     pub taken: Vec<Step>,
     /// How many are left to run.
@@ -55,7 +55,7 @@ pub async fn list(client: &Client, filter: Filter<'_>) -> Result<Vec<Step>, Fail
 }
 
 /// The same of one package, in the namespace of its workload.
-pub async fn of_package(client: &Client, object: &PackageDeployment) -> Result<Vec<Step>, Failure> {
+pub(crate) async fn of_package(client: &Client, object: &PackageDeployment) -> Result<Vec<Step>, Failure> {
     let told = object.status.as_ref().and_then(|status| status.namespace.as_deref());
     let namespace = told.filter(|name| dns::is_label(name)).or(object.metadata.namespace.as_deref());
     let own = format!("{}={}", label::OWNER, object.metadata.uid.as_deref().unwrap_or_default());
@@ -100,7 +100,7 @@ pub async fn decide(
 }
 
 /// Has the controller read another tool's table, and records what it says. Without a reason it is a dry run.
-pub async fn take_over(
+pub(crate) async fn take_over(
     client: &Client,
     filter: Filter<'_>,
     asked: &Survey,
@@ -128,7 +128,12 @@ pub async fn take_over(
 }
 
 /// Lets all migrations of one database run, although another tool's table has rows. Returns the first of them.
-pub async fn run_all(client: &Client, filter: Filter<'_>, reason: &str, timeout: Duration) -> Result<Step, Failure> {
+pub(crate) async fn run_all(
+    client: &Client,
+    filter: Filter<'_>,
+    reason: &str,
+    timeout: Duration,
+) -> Result<Step, Failure> {
     let namespace = filter.namespace.unwrap_or(client.default_namespace());
     let steps = list(client, Filter { namespace: Some(namespace), ..filter }).await?;
     let (first, _) = first_and_last(&steps, namespace)?;

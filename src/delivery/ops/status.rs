@@ -41,7 +41,7 @@ impl Filter<'_> {
 }
 
 /// Compares the tree, or one environment of it, with the clusters. Those that cannot be read are added to `unread`.
-pub async fn of_tree(
+pub(crate) async fn of_tree(
     clusters: &dyn Clusters,
     root: &Path,
     environment: Option<&str>,
@@ -142,7 +142,7 @@ pub async fn of_cluster(client: &Client, namespace: Option<&str>, filter: Filter
 }
 
 /// What the PackageDeployments alone tell, in one namespace or in all. It needs no right to pods or Events.
-pub async fn of_objects(client: &Client, namespace: Option<&str>) -> Result<Vec<Row>, Failure> {
+pub(crate) async fn of_objects(client: &Client, namespace: Option<&str>) -> Result<Vec<Row>, Failure> {
     let all = list(client, ApiResource::erase::<PackageDeployment>(&()), namespace, ListParams::default()).await?;
     // The error would quote a value.
     let row = |raw| {

@@ -30,12 +30,12 @@ pub struct Layout {
 }
 
 /// Whether a folder is an OCI layout.
-pub fn is_layout(folder: &Path) -> bool {
+pub(crate) fn is_layout(folder: &Path) -> bool {
     folder.join(MARKER).is_file()
 }
 
 /// Whether nothing is at a path, or an empty folder.
-pub fn is_vacant(folder: &Path) -> bool {
+pub(crate) fn is_vacant(folder: &Path) -> bool {
     fs::read_dir(folder).map_or_else(|error| error.kind() == io::ErrorKind::NotFound, |mut all| all.next().is_none())
 }
 

@@ -22,7 +22,7 @@ pub(crate) use self::git::ignored as git_ignored;
 use super::layout;
 
 /// The file that lists what to leave out, in the syntax of `.gitignore`.
-pub const IGNORE: &str = ".dkignore";
+pub(crate) const IGNORE: &str = ".dkignore";
 const SECRET: &str = "the file looks like a key or credentials";
 
 /// A folder with a `dk.yaml`.

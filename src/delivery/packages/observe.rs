@@ -32,7 +32,7 @@ const LEVEL_LIFETIME: Duration = Duration::from_secs(10);
 pub type Levels = Mutex<BTreeMap<String, (Instant, bool)>>;
 
 /// The namespaces that the status names. Only there are objects believed to be the PackageDeployment's.
-pub fn recorded_namespaces(object: &PackageDeployment) -> BTreeSet<String> {
+pub(crate) fn recorded_namespaces(object: &PackageDeployment) -> BTreeSet<String> {
     object.status.iter().flat_map(|status| status.namespace.iter().chain(&status.former_namespaces)).cloned().collect()
 }
 

@@ -71,14 +71,14 @@ impl Pulls {
     }
 
     /// When [`Self::poll`] has something else to do or say.
-    pub fn next_change(&self, key: &Key) -> Option<Duration> {
+    pub(crate) fn next_change(&self, key: &Key) -> Option<Duration> {
         let at = lock(&self.entries).get(key).and_then(|entry| entry.due.or(entry.quiet_until))?;
         // A pass may end before it polls. It must not be repeated without a pause.
         Some(at.saturating_duration_since(Instant::now()).max(QUICK))
     }
 
     /// Ends the pause of those who name this pull secret.
-    pub fn secret_changed(&self, secret: &Key) {
+    pub(crate) fn secret_changed(&self, secret: &Key) {
         for entry in lock(&self.entries).values_mut() {
             if entry.request.namespace == secret.namespace && entry.request.pull_secrets.contains(&secret.name) {
                 entry.due = entry.due.map(|_| Instant::now());

@@ -38,7 +38,7 @@ impl Endpoint {
 
     /// The same address, spelled differently. Builders refuse two daemons at one address, but
     /// daemons behind a gateway share one.
-    pub fn other_url(&self) -> String {
+    pub(crate) fn other_url(&self) -> String {
         match self.address {
             Some(IpAddr::V4(address)) => format!("tcp://[{}]:{}", address.to_ipv6_mapped(), self.port),
             Some(IpAddr::V6(address)) => {

@@ -149,7 +149,7 @@ async fn pass_through(mut stderr: ChildStderr, mut lookout: Lookout) -> (Progres
 ///
 /// # Errors
 /// The command fails, does not start or times out. A failure carries its last line of output.
-pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(), ExecuteError> {
+pub(crate) async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(), ExecuteError> {
     printed(command, surroundings).await.map(drop)
 }
 

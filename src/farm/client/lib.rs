@@ -30,7 +30,7 @@ pub use api::{Api, ApiError, BaseUrl, Cache, ParseBaseUrl, RouteRequest, Routed}
 pub use certificates::{Certificates, CertificatesError, Given, Paths, Private, authority, pem};
 pub use dial::{DialError, Endpoint};
 pub use error::BuildError;
-pub use execute::{ExecuteError, plainly, printed, quietly};
+pub use execute::{ExecuteError, plainly, printed};
 pub use gateway::GatewayOverride;
 pub use leaks::Lookout;
 pub use output::Progress;

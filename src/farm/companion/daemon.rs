@@ -381,7 +381,7 @@ fn signed(bytes: u64) -> i64 {
 impl AskDaemon {
     /// Whether the answer was larger than a message may be: by the daemon's
     /// limit, or by ours.
-    pub fn is_too_large(&self) -> bool {
+    pub(crate) fn is_too_large(&self) -> bool {
         matches!(self, Self::Refused(_, _, Code::ResourceExhausted | Code::OutOfRange, _))
     }
 }

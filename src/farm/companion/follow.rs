@@ -15,7 +15,7 @@ const FOLLOWED: usize = 32;
 
 /// The builds that are being followed.
 #[derive(Debug)]
-pub struct Followers {
+pub(crate) struct Followers {
     daemon: Daemon,
     followed: HashMap<String, Follower>,
 }
@@ -28,12 +28,12 @@ struct Follower {
 
 impl Followers {
     /// Follows nothing yet.
-    pub fn new(daemon: Daemon) -> Self {
+    pub(crate) fn new(daemon: Daemon) -> Self {
         Self { daemon, followed: HashMap::new() }
     }
 
     /// Follows exactly these builds, and fills in their progress.
-    pub fn complete(&mut self, active: &mut [Build]) {
+    pub(crate) fn complete(&mut self, active: &mut [Build]) {
         self.followed.retain(|reference, _| active.iter().any(|build| build.reference == *reference));
         for build in active {
             if !self.followed.contains_key(&build.reference) && self.followed.len() < FOLLOWED {

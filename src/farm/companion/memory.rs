@@ -40,7 +40,7 @@ pub struct Files {
 
 impl Files {
     /// Opens the files of a daemon on this host.
-    pub fn of_process(pid: i32) -> Self {
+    pub(crate) fn of_process(pid: i32) -> Self {
         let own = cgroup_of(pid);
         let own = own.as_deref().map(Path::new);
         // `up` puts a daemon and its steps side by side.
@@ -82,7 +82,7 @@ impl Files {
     }
 
     /// Bytes that the daemon and its steps use now, without the page cache.
-    pub fn with_steps(&self) -> Option<u64> {
+    pub(crate) fn with_steps(&self) -> Option<u64> {
         match &self.open {
             [.., None] => sum_of_processes(self.cgroup.as_deref()?),
             [.., statistics] => anonymous(&text(statistics.as_ref())),

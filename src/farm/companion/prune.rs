@@ -28,7 +28,7 @@ impl Volume {
 
     /// Share of the writable bytes in use: what is reserved for root cannot be
     /// written by a rootless daemon, so it counts as gone.
-    pub fn byte_ratio(&self) -> f64 {
+    pub(crate) fn byte_ratio(&self) -> f64 {
         ratio(self.bytes_used, self.bytes_used.saturating_add(self.bytes_available))
     }
 
@@ -55,7 +55,7 @@ pub struct Thresholds {
 impl Thresholds {
     /// Those of a disk of which builds leave so many percent free.
     #[must_use]
-    pub fn on_shared_disk(self, keep_free_percent: u8) -> Self {
+    pub(crate) fn on_shared_disk(self, keep_free_percent: u8) -> Self {
         let most = 1.0 - f64::from(keep_free_percent.saturating_add(PRUNE_AHEAD_PERCENT)) / 100.0;
         Self { inodes: self.inodes.min(most), bytes: self.bytes.min(most) }
     }
@@ -149,7 +149,7 @@ fn share(bytes: u64, share: f64) -> u64 {
 /// The pauses between prunes while the volume stays short of room. They begin short: BuildKit
 /// releases what a build has used some time after its end, and a prune before that frees little.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub(crate) struct Pace {
     backoff: Backoff,
     waited: Duration,
 }
@@ -160,12 +160,12 @@ impl Pace {
     const PATIENCE: Duration = Duration::from_secs(60);
 
     /// The pace when the volume has just become short of room.
-    pub fn new(longest: Duration) -> Self {
+    pub(crate) fn new(longest: Duration) -> Self {
         Self { backoff: Backoff::new(Self::FIRST, longest), waited: Duration::ZERO }
     }
 
     /// The pause after one more prune: twice the last, up to the longest.
-    pub fn pause(&mut self) -> Duration {
+    pub(crate) fn pause(&mut self) -> Duration {
         let pause = self.backoff.next_pause();
         // No prune comes sooner than the next sample, however short the pause.
         self.waited = self.waited.saturating_add(pause.max(Self::FIRST));
@@ -173,7 +173,7 @@ impl Pace {
     }
 
     /// Whether prunes have not helped for so long that a person must act.
-    pub fn persists(&self) -> bool {
+    pub(crate) fn persists(&self) -> bool {
         self.waited >= Self::PATIENCE
     }
 }

@@ -23,7 +23,7 @@ use super::watch::Watch;
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
 
 /// How long a prune may take.
-pub const PRUNE_LIMIT: Duration = Duration::from_secs(300);
+pub(crate) const PRUNE_LIMIT: Duration = Duration::from_secs(300);
 
 /// The volume and the memory at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -95,7 +95,7 @@ fn last_reset(path: &Path) -> Option<Timestamp> {
 
 /// The task that prunes.
 #[derive(Debug)]
-pub struct Pruner {
+pub(crate) struct Pruner {
     /// The daemon whose cache is pruned.
     pub daemon: Daemon,
     /// Whether builds run.
@@ -116,7 +116,7 @@ pub struct Pruner {
 
 impl Pruner {
     /// Decides on every sample, for ever.
-    pub async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let (mut held, mut reserved, mut pace) = (None, true, Pace::new(self.pause));
         // A daemon that was woken only to prune keeps no working set.
         let mut has_built = false;

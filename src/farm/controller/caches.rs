@@ -198,7 +198,7 @@ impl Caches {
     ///
     /// # Errors
     /// That of the request.
-    pub async fn learn<T>(&self, request: impl Future<Output = kube::Result<T>>) -> kube::Result<T>
+    pub(crate) async fn learn<T>(&self, request: impl Future<Output = kube::Result<T>>) -> kube::Result<T>
     where
         T: Clone + Into<Option<BuildProject>>,
     {
@@ -240,13 +240,13 @@ impl Caches {
     }
 
     /// Takes new certificates, and has every running daemon looked at.
-    pub fn set_certificates(&self, certificates: Certificates) {
+    pub(crate) fn set_certificates(&self, certificates: Certificates) {
         self.certificates.send_replace(Some(certificates));
         self.pods().iter().filter_map(|pod| pod.metadata.labels.project_key.as_ref()).for_each(|key| self.notify(key));
     }
 
     /// Wakes the tasks that wait for changes to a key.
-    pub fn nudge(&self, key: &str) {
+    pub(crate) fn nudge(&self, key: &str) {
         self.notify(key);
     }
 

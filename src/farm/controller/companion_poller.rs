@@ -86,7 +86,7 @@ impl CompanionPoller {
     }
 
     /// The memory of the daemon in this pod, once it has settled after a build.
-    pub fn settled_memory(&self, key: &str, pod: &CachedPod) -> Option<u64> {
+    pub(crate) fn settled_memory(&self, key: &str, pod: &CachedPod) -> Option<u64> {
         let daemons = self.daemons();
         let daemon = daemons.get(key).filter(|daemon| pod.metadata.uid.as_ref() == Some(&daemon.pod))?;
         // The history outlives a pod.

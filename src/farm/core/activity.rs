@@ -15,10 +15,10 @@ pub type PollTime = Duration;
 pub const QUIET: Duration = Duration::from_secs(2);
 
 /// A stream that has moved no byte for this long holds nothing.
-pub const STREAM_IDLE: Duration = Duration::from_secs(60);
+pub(crate) const STREAM_IDLE: Duration = Duration::from_secs(60);
 
 /// How long a stream without any build holds its daemon.
-pub const STREAM_ALONE: Duration = Duration::from_secs(600);
+pub(crate) const STREAM_ALONE: Duration = Duration::from_secs(600);
 
 /// How long a gateway that vanished without a clean shutdown is waited for: streams may live on
 /// behind a broken network.

@@ -14,10 +14,10 @@ use crate::callers::{Caller, Period};
 use crate::insight::Insight;
 
 /// Ended builds that a status remembers.
-pub const LAST_BUILDS: usize = 5;
+pub(crate) const LAST_BUILDS: usize = 5;
 
 /// Builds that may be in flight at once on one project: the list's limit.
-pub const MAX_INFLIGHT: usize = 2000;
+pub(crate) const MAX_INFLIGHT: usize = 2000;
 
 // A rule on an optional field alone would not see it come or go.
 const STORAGE_CLASS_STAYS: &str = "has(self.storageClass) == has(oldSelf.storageClass) && \
@@ -395,7 +395,6 @@ impl BuildProject {
 }
 
 /// Compiles the JSON code of our kinds once, for all crates that depend on this one. Nothing calls it.
-#[doc(hidden)]
 pub fn instantiate_kinds() {
     bko_base::json::instantiate::<BuildProject>();
 }

@@ -136,7 +136,6 @@ fn is_initialized(pod: &CachedPod) -> bool {
 }
 
 /// Where to ask whether a daemon serves, while the kubelet is starting it.
-#[doc(hidden)]
 pub fn companion_to_ask(project: &BuildProject, pod: &CachedPod) -> Option<IpAddr> {
     // The builds of apps dial the Service even where there is a gateway, and would be refused.
     let passes_gateway = !project.spec.repo.starts_with("apps/");
@@ -146,7 +145,6 @@ pub fn companion_to_ask(project: &BuildProject, pod: &CachedPod) -> Option<IpAdd
 }
 
 /// Whether an open Service says that this pod's daemon serves. That counts until the kubelet reports its container.
-#[doc(hidden)]
 pub fn announces(service: &CachedService, pod: &Metadata, containers: &[ContainerStatus]) -> bool {
     let is_named = pod.uid.is_some() && service.metadata.annotations.serving_pod == pod.uid;
     is_named && !build::is_shut(service) && is_unreported(pod, containers)
@@ -154,7 +152,6 @@ pub fn announces(service: &CachedService, pod: &Metadata, containers: &[Containe
 
 /// Whether a daemon serves through the gateway, and lacks only the kubelet's report to be ready. `step` is what
 /// [`decide`] makes of the same observation.
-#[doc(hidden)]
 pub fn is_announced(observed: &Observed, step: &Step) -> bool {
     let (Some(set), Some(pod), Some(service)) = (&observed.set, &observed.pod, &observed.service) else { return false };
     matches!(step, Step::ClearFault(DaemonState::Starting(_)))

@@ -80,7 +80,6 @@ pub fn is_shut(service: &CachedService) -> bool {
 }
 
 /// Annotation of a Service with the uid of a pod whose daemon has served before the kubelet reported it.
-#[doc(hidden)]
 pub const SERVING_POD: &str = "buildkit-operator.socialgouv.github.io/serving-pod";
 
 /// Label with the project key.

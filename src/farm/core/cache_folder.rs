@@ -19,8 +19,7 @@ use crate::key::ProjectKey;
 pub const CONTAINER: &str = "prepare-cache";
 
 /// Annotation of a pod without that container. It names the one that prepares the cache, and leaves no report.
-#[doc(hidden)]
-pub const PREPARED_BY: &str = "buildkit-operator.socialgouv.github.io/prepared-by";
+pub(crate) const PREPARED_BY: &str = "buildkit-operator.socialgouv.github.io/prepared-by";
 
 /// Where the kubelet reads a container's last words.
 const TERMINATION_LOG: &str = "/dev/termination-log";
@@ -61,7 +60,6 @@ impl Preparation<'_> {
     }
 
     /// That of a rootless daemon's container, in place of the image's entrypoint. The daemon's arguments follow it.
-    #[doc(hidden)]
     pub fn command_of_daemon(&self) -> Vec<String> {
         let (start, prepare) = (include_str!("cache_folder/start.sh"), include_str!("cache_folder/prepare.sh"));
         let snapshotters = self.snapshotters.join(" ");
@@ -88,12 +86,12 @@ impl Preparation<'_> {
 }
 
 /// Whether the pod's volume has the setgid bit. A daemon that was not prepared has put it into its layers.
-pub fn has_setgid_volume(pod: &CachedPod) -> bool {
+pub(crate) fn has_setgid_volume(pod: &CachedPod) -> bool {
     has_reported(pod, "setgid-volume")
 }
 
 /// Whether the pod began without any variable of the AWS SDK.
-pub fn lacks_bucket_key(pod: &CachedPod) -> bool {
+pub(crate) fn lacks_bucket_key(pod: &CachedPod) -> bool {
     has_reported(pod, "no-bucket-key")
 }
 

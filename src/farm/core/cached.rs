@@ -237,7 +237,7 @@ pub struct PodStatus {
 
 impl PodStatus {
     /// Init containers first.
-    pub fn all_containers(&self) -> impl Iterator<Item = &ContainerStatus> {
+    pub(crate) fn all_containers(&self) -> impl Iterator<Item = &ContainerStatus> {
         self.init_container_statuses.iter().chain(&self.container_statuses)
     }
 

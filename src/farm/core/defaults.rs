@@ -92,7 +92,7 @@ impl ProjectDefaults {
     ///
     /// # Errors
     /// Every fault.
-    pub fn from_values(rules: &[Value]) -> Result<Self, DefaultsFault> {
+    pub(crate) fn from_values(rules: &[Value]) -> Result<Self, DefaultsFault> {
         let mut faults = Vec::new();
         let read = |(index, raw): (usize, &Value)| {
             let mut reader = Reader { index, faults: &mut faults };
@@ -103,7 +103,7 @@ impl ProjectDefaults {
     }
 
     /// Indices of the rules that limit the memory of daemons.
-    pub fn with_memory_limit(&self) -> Vec<usize> {
+    pub(crate) fn with_memory_limit(&self) -> Vec<usize> {
         let limited = |rule: &Rule| rule.seed.resources.limits.iter().flatten().any(|(name, _)| name == "memory");
         self.0.iter().enumerate().filter(|(_, rule)| limited(rule)).map(|(index, _)| index).collect()
     }

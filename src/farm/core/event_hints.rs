@@ -97,33 +97,33 @@ impl EventHints {
 
     /// Why the pod of a StatefulSet was not created, as long as that is so for
     /// the daemon's present life; see [`waits_since`].
-    pub fn create_failed(&self, set: &Metadata, since: Option<Timestamp>, now: Timestamp) -> Option<&EventHint> {
+    pub(crate) fn create_failed(&self, set: &Metadata, since: Option<Timestamp>, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::CreateFailed, set, now).filter(|sign| since.is_none_or(|since| sign.at >= since))
     }
 
     /// Why the volume of a claim was not made. A claim that has one is mended, whatever was said before.
-    pub fn claim_failed(&self, claim: &CachedClaim, now: Timestamp) -> Option<&EventHint> {
+    pub(crate) fn claim_failed(&self, claim: &CachedClaim, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::ClaimFailed, &claim.metadata, now).filter(|_| !is_bound(claim))
     }
 
     /// Whether an autoscaler is making a node for a pod.
-    pub fn scaling_up(&self, pod: &Metadata, now: Timestamp) -> bool {
+    pub(crate) fn scaling_up(&self, pod: &Metadata, now: Timestamp) -> bool {
         self.current(Kind::ScalingUp, pod, now).is_some()
     }
 
     /// Whether an autoscaler has looked at a pod, and can make no node for it.
-    pub fn not_scaling_up(&self, pod: &Metadata, now: Timestamp) -> bool {
+    pub(crate) fn not_scaling_up(&self, pod: &Metadata, now: Timestamp) -> bool {
         self.current(Kind::NotScalingUp, pod, now).is_some()
     }
 
     /// Why the volume of a pod is not attached to its node, unless it has been since.
-    pub fn attach_failed(&self, pod: &Metadata, now: Timestamp) -> Option<&EventHint> {
+    pub(crate) fn attach_failed(&self, pod: &Metadata, now: Timestamp) -> Option<&EventHint> {
         let attached = self.current(Kind::Attached, pod, now);
         self.current(Kind::AttachFailed, pod, now).filter(|failed| attached.is_none_or(|done| done.at < failed.at))
     }
 
     /// Why a volume of a pod is not mounted.
-    pub fn mount_failed(&self, pod: &Metadata, now: Timestamp) -> Option<&EventHint> {
+    pub(crate) fn mount_failed(&self, pod: &Metadata, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::MountFailed, pod, now)
     }
 
@@ -149,7 +149,7 @@ const SKEW: Duration = Duration::from_secs(5);
 
 /// Since when a daemon has been waiting for its pod. Older Events concern an earlier pod, which was
 /// created after all. `None` if unknown; then all Events count.
-pub fn waits_since(status: &BuildProjectStatus) -> Option<Timestamp> {
+pub(crate) fn waits_since(status: &BuildProjectStatus) -> Option<Timestamp> {
     let since = match status.phase? {
         Phase::Scaling => holds_since(status, PROGRESSING),
         // It had a pod when it entered this phase.

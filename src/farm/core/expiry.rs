@@ -104,7 +104,7 @@ pub fn is_exempt(project: &BuildProject, policy: &Policy) -> bool {
 }
 
 /// Whether an operator has exempted the project, with [`KEEP_CACHE`] or in `expiry.exempt`.
-pub fn has_exemption(project: &BuildProject, policy: &Policy) -> bool {
+pub(crate) fn has_exemption(project: &BuildProject, policy: &Policy) -> bool {
     let is_annotated = project.annotations().get(KEEP_CACHE).is_some_and(|value| value != "false");
     is_annotated || policy.exempt.iter().any(|entry| names(entry, &project.spec.key, &project.spec.repo))
 }

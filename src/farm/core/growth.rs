@@ -18,7 +18,7 @@ use crate::status::UndatedCondition;
 use crate::volume::{self, VOLUME_RESIZING};
 
 /// Most drivers grow a mounted file system. The kubelet gets this long to do so without a restart.
-pub const ONLINE_RESIZE: Duration = Duration::from_secs(180);
+pub(crate) const ONLINE_RESIZE: Duration = Duration::from_secs(180);
 
 /// The largest `cacheVolumeGi`.
 const MAX_GI: u64 = 65_536;
@@ -60,7 +60,7 @@ pub fn decide(project: &BuildProject, claim: &CachedClaim, usage: Option<CacheRo
 }
 
 /// The size in GiB that a volume of `capacity` bytes grows to because it is filling up.
-pub fn grow_target(capacity: u64, usage: CacheRoom, auto: &AutoGrow) -> Option<i32> {
+pub(crate) fn grow_target(capacity: u64, usage: CacheRoom, auto: &AutoGrow) -> Option<i32> {
     // A file system is a little smaller than its volume. A much larger one is a disk that the cache
     // shares. A much smaller figure dates from before the last growth, and must not cause the next.
     let shared = usage.bytes_total / 11 > capacity / 10;

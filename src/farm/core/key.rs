@@ -247,7 +247,7 @@ impl ProjectKey {
 
     /// The key of the ephemeral daemon for one pull request of this project. It fits into a
     /// daemon's name, and is still recognised as a fork's key.
-    pub fn fork_of(&self, pull_request: NonZeroU32) -> Self {
+    pub(crate) fn fork_of(&self, pull_request: NonZeroU32) -> Self {
         Self(format!("fork{pull_request}-{}", self.0))
     }
 

@@ -44,10 +44,10 @@ impl Want {
 /// How long a dial keeps a daemon that nothing else wants: the 18 s for which the
 /// gateway holds the client, two minutes beyond that so that its retry finds a
 /// warmer daemon, and some seconds in which further dials cost no write.
-pub const WAKE: Duration = Duration::from_secs(150);
+pub(crate) const WAKE: Duration = Duration::from_secs(150);
 
 /// A dial renews a wake that has less than this left.
-pub const WAKE_LEFT: Duration = Duration::from_secs(138);
+pub(crate) const WAKE_LEFT: Duration = Duration::from_secs(138);
 
 /// A fork is never reaped younger than this, so that it survives until its
 /// first build is registered.
@@ -64,7 +64,7 @@ pub fn live_entries(
 }
 
 /// Routes count towards the cadence for this long.
-pub const CADENCE_WINDOW: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const CADENCE_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
 /// Routes within one such interval count once: a burst is one use.
 const CADENCE_STEP_SECONDS: i64 = 900;
@@ -74,7 +74,7 @@ const CADENCE_STEP_SECONDS: i64 = 900;
 /// A project that builds often keeps its daemon longer: the base times the
 /// number of quarter-hours of the last day in which it built, up to the cap.
 /// Forks, and projects whose base is zero or beyond the cap, have their base.
-pub fn effective_idle(project: &BuildProject, settings: &Settings, now: Timestamp) -> Duration {
+pub(crate) fn effective_idle(project: &BuildProject, settings: &Settings, now: Timestamp) -> Duration {
     if is_fork(project) {
         return settings.fork_idle;
     }
@@ -94,7 +94,7 @@ fn cadence(project: &BuildProject, now: Timestamp) -> u32 {
 }
 
 /// The quarter-hour that a time lies in, counted from the epoch.
-pub fn quarter_hour(t: Timestamp) -> i64 {
+pub(crate) fn quarter_hour(t: Timestamp) -> i64 {
     t.as_second().div_euclid(CADENCE_STEP_SECONDS)
 }
 
@@ -128,7 +128,7 @@ fn gave_way(project: &BuildProject, last_build: Timestamp) -> bool {
 
 /// Whether a dial alone may wake the daemon: names are hashes of public names and the gateway sees
 /// no client certificate, so an authorised caller must have routed to this daemon lately.
-pub fn wakeable(project: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
+pub(crate) fn wakeable(project: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
     let status = project.status.iter();
     let mut asked = status.flat_map(|s| s.last_build_time.iter().chain(&s.recent_build_times));
     !is_retiring(project) && asked.any(|t| age(t.0, now) < settings.wake_window)

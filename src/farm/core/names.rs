@@ -19,9 +19,6 @@ pub const DAEMON_CGROUP: &str = "daemon";
 /// Default namespace of the daemons, their projects and certificates.
 pub const BUILDS_NAMESPACE: &str = "buildkit-builds";
 
-/// Default namespace of node plumbing for sandboxed daemons.
-pub const SYSTEM_NAMESPACE: &str = "buildkit-system";
-
 /// Default port of a daemon, and of the gateway.
 pub const DAEMON_PORT: u16 = 1234;
 

@@ -17,14 +17,14 @@ use crate::recycle::Recycle;
 use crate::settings::Settings;
 
 /// A hot daemon takes a changed template after this long without a build.
-pub const HOT_ROLL_IDLE: Duration = Duration::from_secs(600);
+pub(crate) const HOT_ROLL_IDLE: Duration = Duration::from_secs(600);
 
 /// Every build has at least this long before a roll may cut it.
 pub const YOUNG: Duration = Duration::from_secs(3600);
 
 /// A daemon that failed for this long on its current template is made anew:
 /// what broke may be within its pod, or mended by now.
-pub const BROKEN_BOUNCE: Duration = Duration::from_secs(300);
+pub(crate) const BROKEN_BOUNCE: Duration = Duration::from_secs(300);
 
 /// What was observed of a running daemon.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::cached::CachedPod;
 use crate::status::DEGRADED;
 
 /// Annotation of the pod with its safeguards as they were sent, in JSON.
-pub const ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/safeguards";
+pub(crate) const ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/safeguards";
 
 /// The reason of conditions and Events.
 pub const DROPPED: &str = "SafeguardDropped";
@@ -62,7 +62,7 @@ pub fn lost_by_template(sent: &PodTemplateSpec, got: &PodTemplateSpec) -> Option
 }
 
 /// The same for a pod. One without the annotation is judged by its project's profile.
-pub fn lost_by_pod(pod: &CachedPod, profile: SecurityProfile) -> Option<String> {
+pub(crate) fn lost_by_pod(pod: &CachedPod, profile: SecurityProfile) -> Option<String> {
     let spec = &pod.spec;
     let (runtime_class, user) = (spec.runtime_class_name.as_deref(), spec.security_context.run_as_user);
     let noted = pod.metadata.annotations.safeguards.as_ref().and_then(|noted| serde_json::from_str(noted).ok());

@@ -22,7 +22,7 @@ use crate::volume::{self, SNAPSHOT_READY};
 pub use object::Snapshot;
 
 /// A snapshot that is not ready after this long has failed. A first upload can take hours.
-pub const READY_WITHIN: Duration = Duration::from_secs(6 * 3600);
+pub(crate) const READY_WITHIN: Duration = Duration::from_secs(6 * 3600);
 
 /// A hot daemon is paused only after this long without a build, or after one interval if that is shorter.
 const HOT_IDLE: Duration = Duration::from_secs(60);

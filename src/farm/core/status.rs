@@ -18,10 +18,10 @@ pub const READY: &str = "Ready";
 /// It is on its way to a state that is wanted.
 pub const PROGRESSING: &str = "Progressing";
 /// Somebody has to mend something.
-pub const DEGRADED: &str = "Degraded";
+pub(crate) const DEGRADED: &str = "Degraded";
 
 /// A field of the specification has no effect. The condition is present only while it holds.
-pub const FIELDS_WITHOUT_EFFECT: &str = "FieldsWithoutEffect";
+pub(crate) const FIELDS_WITHOUT_EFFECT: &str = "FieldsWithoutEffect";
 
 /// The part of a status that the reconcile owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -210,12 +210,12 @@ fn outcome(facts: Facts<'_>) -> (Phase, &'static str, String) {
 }
 
 /// Since when a condition holds; `None` when it does not.
-pub fn holds_since(status: &BuildProjectStatus, type_: &str) -> Option<Timestamp> {
+pub(crate) fn holds_since(status: &BuildProjectStatus, type_: &str) -> Option<Timestamp> {
     Some(condition::find_true(&status.conditions, type_)?.last_transition_time.0)
 }
 
 /// Why a pod that has not failed is not ready yet, for messages.
-pub fn pod_pending(pod: &CachedPod) -> String {
+pub(crate) fn pod_pending(pod: &CachedPod) -> String {
     if let Some(message) = pod.status.unscheduled() {
         return format!("not scheduled: {message}");
     }

@@ -19,7 +19,7 @@ const NEVER: [&str; 2] = ["didn't match Pod's node affinity/selector", "had unto
 const PASSES: [&str; 3] = ["node.kubernetes.io/", "were unschedulable", "untolerated taint(s)"];
 
 /// Whether no existing node will ever take the pod. Unrecognised reasons count as temporary.
-pub fn is_hopeless(message: &str) -> bool {
+pub(crate) fn is_hopeless(message: &str) -> bool {
     let (reasons, preemption) = message.split_once("preemption:").unwrap_or((message, ""));
     let Some((nodes, counted)) = counts(reasons) else { return false };
     if nodes == 0 || counted.iter().any(|(_, why)| PASSES.iter().any(|passes| why.contains(passes))) {

@@ -22,7 +22,7 @@ pub const VOLUME_RESIZING: &str = "VolumeResizing";
 /// The longest time that a hot daemon stays down for a snapshot.
 pub const PAUSE: Duration = Duration::from_secs(90);
 /// A pause that did not help is repeated after this long.
-pub const PAUSES_APART: Duration = Duration::from_secs(900);
+pub(crate) const PAUSES_APART: Duration = Duration::from_secs(900);
 
 /// Whether this is the key of a fork or a clone, whose cache is disposable.
 pub fn is_copy(key: &str) -> bool {
@@ -61,7 +61,7 @@ pub fn pause_left(project: &BuildProject, settings: &Settings, now: Timestamp) -
 }
 
 /// How long until the last pause may be repeated.
-pub fn next_pause_in(project: &BuildProject, now: Timestamp) -> Duration {
+pub(crate) fn next_pause_in(project: &BuildProject, now: Timestamp) -> Duration {
     let pause = project.status.as_ref().and_then(|status| status.last_pause.as_ref());
     pause.map_or(Duration::ZERO, |pause| PAUSES_APART.saturating_sub(distance(pause.since.0, now)))
 }

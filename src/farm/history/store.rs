@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// Adds or changes routes.
-    pub async fn note_routes(&self, some: Vec<Route>) -> Result<()> {
+    pub(crate) async fn note_routes(&self, some: Vec<Route>) -> Result<()> {
         self.write(move |it| it.database.write(|db| routes::note(db, &some))).await
     }
 
@@ -115,7 +115,7 @@ impl Store {
     }
 
     /// The routes that are not released.
-    pub async fn open_routes(&self) -> Result<Vec<Route>> {
+    pub(crate) async fn open_routes(&self) -> Result<Vec<Route>> {
         self.write(|it| it.database.read(routes::open)).await
     }
 
@@ -156,7 +156,7 @@ impl Store {
     }
 
     /// Writes what is in memory, and drops what is beyond the bounds. It is due once a minute.
-    pub async fn maintain(&self) -> Result<()> {
+    pub(crate) async fn maintain(&self) -> Result<()> {
         self.write(Writer::maintain).await
     }
 

@@ -75,7 +75,7 @@ impl BucketArgs {
     }
 
     /// The endpoint's port, if it is on this host's loopback. Builds reach that only when it is opened to them.
-    pub fn loopback_port(&self) -> Option<u16> {
+    pub(crate) fn loopback_port(&self) -> Option<u16> {
         let url: Uri = self.s3_endpoint.as_deref()?.parse().ok()?;
         let host = url.host()?.trim_matches(['[', ']']);
         let is_loopback = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());

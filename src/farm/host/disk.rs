@@ -194,7 +194,7 @@ pub async fn watch(core: Arc<HostState>) {
 ///
 /// # Errors
 /// [`Full`], when nothing can be begun any more.
-pub async fn before_build(core: &HostState, key: &str) -> Result<(), Full> {
+pub(crate) async fn before_build(core: &HostState, key: &str) -> Result<(), Full> {
     // If the disk cannot be measured, later failures report the problem.
     let Ok(volume) = core.disk.measure().await else { return Ok(()) };
     if shortage(&volume, true).is_none() {

@@ -58,7 +58,7 @@ pub fn chosen(
 }
 
 /// Picks them from this process's environment.
-pub fn of_this_process(further: &[String]) -> Vec<(String, OsString)> {
+pub(crate) fn of_this_process(further: &[String]) -> Vec<(String, OsString)> {
     chosen(std::env::vars_os(), further).collect()
 }
 

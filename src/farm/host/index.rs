@@ -126,7 +126,7 @@ impl Index {
     }
 
     /// Whether any daemon is not at zero.
-    pub fn any_live(&self) -> bool {
+    pub(crate) fn any_live(&self) -> bool {
         !self.live.read().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 

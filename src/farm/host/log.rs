@@ -50,7 +50,7 @@ pub fn tail(path: &Path, from: u64, lines: usize) -> io::Result<String> {
 ///
 /// # Errors
 /// An error of the operating system.
-pub fn last_word(path: &Path, from: u64) -> io::Result<Option<String>> {
+pub(crate) fn last_word(path: &Path, from: u64) -> io::Result<Option<String>> {
     let text = tail(path, from, usize::MAX)?;
     let lines: Vec<_> = text.lines().filter(|line| !line.starts_with(char::is_whitespace)).collect();
     let last = |says: &dyn Fn(&str) -> bool| lines.iter().rev().find(|line| says(line)).copied();

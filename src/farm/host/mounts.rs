@@ -108,7 +108,7 @@ pub fn detach(folder: &Path) -> io::Result<usize> {
 }
 
 /// Processes whose root is made of layers below a folder: steps that outlived their daemon.
-pub fn strays(folder: &Path) -> Vec<ProcessId> {
+pub(crate) fn strays(folder: &Path) -> Vec<ProcessId> {
     let Ok(folder) = folder.canonicalize() else { return vec![] };
     // Steps of root's daemons share our user namespace. In any other, a user could fake a step's root.
     let namespace = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/user")).ok();

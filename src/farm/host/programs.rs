@@ -175,7 +175,7 @@ fn has_range(text: &str, user: &User) -> bool {
 }
 
 /// A program of `PATH`, or of where administrators' programs are.
-pub fn on_path(path: &OsStr, name: &str, user: u32) -> Option<PathBuf> {
+pub(crate) fn on_path(path: &OsStr, name: &str, user: u32) -> Option<PathBuf> {
     let folders: Vec<_> = std::env::split_paths(path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from)).collect();
     search(&folders, name, user)
 }

@@ -66,7 +66,7 @@ impl Runtime {
     }
 
     /// Whether builds of one daemon are kept from another's, as far as the operator has asked for.
-    pub fn isolates(&self) -> bool {
+    pub(crate) fn isolates(&self) -> bool {
         self.refusal_of_forks().is_none()
     }
 

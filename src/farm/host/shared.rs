@@ -93,7 +93,7 @@ impl HostState {
     }
 
     /// Where clients reach the daemon of a project.
-    pub fn endpoint_of(&self, record: &StoredProject) -> String {
+    pub(crate) fn endpoint_of(&self, record: &StoredProject) -> String {
         match (&self.settings.gateway, record.project.spec.key.parse::<ProjectKey>()) {
             (Some((domain, port)), Ok(key)) => key.gateway_endpoint(domain, *port),
             _ => format!("tcp://{}:{}", record.address, self.settings.port),
@@ -200,7 +200,7 @@ impl CacheLocks {
     }
 
     /// The cache, if nobody else uses it.
-    pub fn try_take(&self, key: &str) -> Option<OwnedMutexGuard<()>> {
+    pub(crate) fn try_take(&self, key: &str) -> Option<OwnedMutexGuard<()>> {
         self.of(key).try_lock_owned().ok()
     }
 }

@@ -31,10 +31,10 @@ use super::certificates::replace;
 use super::layout::Layout;
 
 /// The network of slirp4netns. These addresses are reserved (RFC 5737), so they hide no real host.
-pub const NETWORK: &str = "192.0.2.0/24";
+pub(crate) const NETWORK: &str = "192.0.2.0/24";
 
 /// Where it answers name lookups, with the answers of this host.
-pub const NAMESERVER: &str = "192.0.2.3";
+pub(crate) const NAMESERVER: &str = "192.0.2.3";
 
 /// How steps are kept from this host.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -153,7 +153,7 @@ impl Storage {
     }
 
     /// Whether every cache can be copied while its daemon runs.
-    pub fn copies_running(&self) -> bool {
+    pub(crate) fn copies_running(&self) -> bool {
         self.kind == Kind::Btrfs
     }
 

@@ -23,7 +23,7 @@ const META: TableDefinition<'_, &str, u64> = TableDefinition::new("meta");
 const VERSION: &str = "version";
 
 /// How long a change may wait to be written to the base.
-pub const FOLD_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const FOLD_EVERY: Duration = Duration::from_secs(1);
 
 /// Why records cannot be kept or read.
 #[derive(Debug, thiserror::Error)]
@@ -51,7 +51,7 @@ pub enum StoreError {
 
 impl StoreError {
     /// Whether the disk is full.
-    pub fn lacks_room(&self) -> bool {
+    pub(crate) fn lacks_room(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
     }
 

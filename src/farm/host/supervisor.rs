@@ -35,7 +35,7 @@ use super::record::StoredProject;
 use super::shared::{Announced, HostState, instant};
 use super::writer::{Change, WriteError};
 use super::{chain, files};
-pub use all::Supervisors;
+pub(crate) use all::Supervisors;
 use running::Running;
 
 /// When to try again what the store or the disk refused.

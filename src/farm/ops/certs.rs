@@ -49,7 +49,7 @@ pub async fn issue(cluster: &Cluster, declared: &Declarations, renew: &[String])
 }
 
 /// Marks issued Secrets as those of an exported installation.
-pub async fn mark_exported(cluster: &Cluster, declared: &Declarations) -> Result<(), Failure> {
+pub(crate) async fn mark_exported(cluster: &Cluster, declared: &Declarations) -> Result<(), Failure> {
     exported::mark_secrets(cluster, declared).await.map_err(|error| session::failure(InstallError::Apply(error)))
 }
 

@@ -104,7 +104,7 @@ fn node_port_of(service: Service) -> Option<u16> {
 }
 
 /// The credentials of a farm on this host, from its state folder.
-pub fn of_host(info: &Info, request: &Request) -> Result<Handover, Failure> {
+pub(crate) fn of_host(info: &Info, request: &Request) -> Result<Handover, Failure> {
     let path = format!("\"{}\"", info.certificates.display());
     let (data, token) = (certificates::read(&info.certificates)?, host::token(info)?);
     let expires = valid(&data, &path, "a running `bko-install up` renews it")?.not_after;

@@ -59,7 +59,7 @@ impl Issuers {
     }
 
     /// Whether a provider needs [`use_cluster`](Self::use_cluster).
-    pub fn needs_cluster(&self) -> bool {
+    pub(crate) fn needs_cluster(&self) -> bool {
         self.0.config.own_cluster().is_some()
     }
 

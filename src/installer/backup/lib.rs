@@ -21,7 +21,6 @@ mod layout;
 mod note;
 mod outcome;
 mod ownership;
-#[doc(hidden)]
 pub mod phrase;
 mod restore;
 mod shelf;

@@ -111,7 +111,6 @@ impl Distribution {
 
 /// The folder in which k3s's local-path-provisioner keeps volumes. k3s writes the provisioner's configuration from its
 /// server's flags at each start.
-#[doc(hidden)]
 pub fn k3s_storage_folder(nodes: &[Value]) -> Option<String> {
     let k3s = Distribution::K3s;
     let is_agent = |node: &&Value| Live(node).label("node-role.kubernetes.io/control-plane").is_none();
@@ -121,7 +120,6 @@ pub fn k3s_storage_folder(nodes: &[Value]) -> Option<String> {
 }
 
 /// The socket of k3s's own containerd, if every node runs that.
-#[doc(hidden)]
 pub fn k3s_runtime_socket(nodes: &[Value]) -> Option<&'static str> {
     let k3s = Distribution::K3s;
     let has_socket = |node: &Value| Distribution::of(node) == Some(k3s) && k3s.has_own_runtime(node);
@@ -129,7 +127,7 @@ pub fn k3s_runtime_socket(nodes: &[Value]) -> Option<&'static str> {
 }
 
 /// Whether k3s's ServiceLB runs, which gives each Service of the type LoadBalancer its ports on every node.
-pub fn has_service_lb(nodes: &[Value]) -> bool {
+pub(crate) fn has_service_lb(nodes: &[Value]) -> bool {
     let is_off = |node: &Value| {
         let lists = Distribution::K3s.flag(node, &["--disable"]);
         lists.iter().flat_map(|list| list.split(',')).any(|name| name.trim() == "servicelb")

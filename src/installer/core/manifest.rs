@@ -18,8 +18,7 @@ use crate::certificate::{CertificateSpec, Layout, Mode};
 use crate::names::DECLARATIONS;
 use crate::object::{Object, Runlevel};
 pub use crate::profile::STORED_PROFILE;
-#[doc(hidden)]
-pub use own::{OWN_LABEL, is_own, is_own_secret, own_components, pod_images};
+pub use own::{OWN_LABEL, is_own, is_own_secret, own_components};
 pub use render::{certificates, common_labels, render, render_with_copy};
 pub use template::{RenderError, Renderer};
 
@@ -112,7 +111,6 @@ impl Declarations {
 impl Rendered {
     /// The installation without the objects of own components, for checks that know only our objects. Their namespaces
     /// and classes stay, because our objects may use them.
-    #[doc(hidden)]
     #[must_use]
     pub fn built_in(&self) -> Self {
         let is_shared = |object: &Object| object.id.kind == "Namespace" || object.id.kind.ends_with("Class");

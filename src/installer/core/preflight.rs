@@ -71,7 +71,7 @@ impl Check {
     /// Whether the API server takes our own pods.
     pub const PODS: Self = Self::new(120, "pods");
     /// Custom resources against their schema.
-    pub const CUSTOM_RESOURCES: Self = Self::new(140, "custom-resources");
+    pub(crate) const CUSTOM_RESOURCES: Self = Self::new(140, "custom-resources");
     /// Whether the Secrets that others make are there and as they must be.
     pub const SECRETS: Self = Self::new(170, "secrets");
     /// Whether the API server takes everything that would be written.
@@ -139,7 +139,6 @@ const UNSEEN: &str = "not checked: you may not ";
 
 impl Finding {
     /// The permission that was passed to [`Check::unseen`]. This released struct has no field for it.
-    #[doc(hidden)]
     pub fn missing_permission(&self) -> Option<&str> {
         self.message.strip_prefix(UNSEEN)
     }

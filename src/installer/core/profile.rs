@@ -11,7 +11,6 @@ mod nest;
 mod omitted;
 pub(crate) mod own;
 mod own_image;
-#[doc(hidden)]
 pub mod pack;
 mod remembered;
 mod set;
@@ -196,7 +195,6 @@ fn with_own_values<'b>(bundle: &'b Bundle, additions: &Additions, faults: &mut V
 }
 
 /// The bundle for merging values before the installed profile is known. It passes over all values of own components.
-#[doc(hidden)]
 pub fn ignoring_own_values(bundle: &Bundle) -> Bundle {
     let mut lenient = bundle.clone();
     lenient.retired.insert(own::COMPONENTS.to_owned(), String::new());
@@ -205,7 +203,6 @@ pub fn ignoring_own_values(bundle: &Bundle) -> Bundle {
 
 impl Values {
     /// Adds to the warnings.
-    #[doc(hidden)]
     pub fn add_warnings(&mut self, warnings: Vec<Fault>) {
         self.warnings.extend(warnings);
     }

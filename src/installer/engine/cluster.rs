@@ -26,7 +26,6 @@ pub mod record;
 mod refusal;
 mod request;
 mod retry;
-#[doc(hidden)]
 pub mod stored_profile;
 pub mod wait;
 
@@ -39,7 +38,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use ask::ApiAnswer;
-#[doc(hidden)]
 pub use ask::ProxyError;
 pub use error::RequestError;
 pub(crate) use event::PRUNED;
@@ -154,7 +152,7 @@ impl Cluster {
 
     /// The same cluster, for writes that must happen even after the deadline or an interruption.
     #[must_use]
-    pub fn for_cleanup(&self) -> Self {
+    pub(crate) fn for_cleanup(&self) -> Self {
         let deadline = self.limits.deadline.max(request::now() + LAST_WORDS);
         Self { interrupt: CancellationToken::new(), ..self.until(deadline) }
     }

@@ -24,7 +24,8 @@ use tokio::sync::Semaphore;
 
 use crate::cluster::{ApiAnswer, Cluster, RequestError};
 pub use installed::certificates;
-pub use permissions::{known_plurals, needs, permissions, served_plurals};
+pub(crate) use permissions::{known_plurals, served_plurals};
+pub use permissions::{needs, permissions};
 
 /// How long kubelets may take to show their configuration, all together.
 const KUBELETS: Duration = Duration::from_secs(20);

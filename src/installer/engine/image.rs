@@ -30,8 +30,8 @@ pub use given::{Executables, Given};
 use layer::ExecutableLayer;
 pub(crate) use layer::{header, padding};
 pub use libraries::LibraryError;
-pub use push::{PushError, own_reference_in, push, reference_in};
-pub use reference::{ReferenceError, normalize_reference};
+pub use push::{PushError, push, reference_in};
+pub(crate) use reference::normalize_reference;
 pub use release::ReleaseError;
 pub use transplant::transplant;
 
@@ -207,7 +207,7 @@ fn reference_of(digest: &[u8]) -> String {
 ///
 /// # Errors
 /// It is not one for Linux, it cannot be found, or no image exists for this machine's architecture.
-pub fn own_platform() -> Result<Platform, ImageError> {
+pub(crate) fn own_platform() -> Result<Platform, ImageError> {
     own_platform_on(std::env::consts::OS)
 }
 

@@ -43,15 +43,19 @@ use bko_core::plan::{Desired, Origin, Plan, Record, plan};
 use crate::cluster::lock::{self, LockError};
 use crate::cluster::observe::{self, DryRunCache};
 use crate::cluster::{Cluster, Event, exported, record};
-pub use adopt::{AdoptError, Release, release_charts, unadopt};
+pub(crate) use adopt::release_charts;
+pub use adopt::{AdoptError, Release, unadopt};
 pub use error::InstallError;
 pub use failpoint::{Failpoint, ParseStopPoint};
 pub use installation::{Installation, Options, Scope};
-pub use preflight::{PreflightRefusal, Reviewed, review, unexplained};
-pub use rollback::{prepare_rollback, rollback};
+pub(crate) use preflight::unexplained;
+pub use preflight::{PreflightRefusal, Reviewed, review};
+pub(crate) use rollback::prepare_rollback;
+pub use rollback::rollback;
 pub(crate) use status::pending;
 pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
-pub use uninstall::{Removal, prepare_uninstall, uninstall};
+pub(crate) use uninstall::prepare_uninstall;
+pub use uninstall::{Removal, uninstall};
 
 /// What a run would do, and what it needs for that.
 #[derive(Debug)]

@@ -15,7 +15,6 @@
 //! | [`inspect`] | what an account that only reads can tell of an installation |
 //! | [`commands`] | the installer's verbs, and dispatch |
 
-#[doc(hidden)]
 pub mod airgap;
 pub mod cli;
 pub mod cluster;

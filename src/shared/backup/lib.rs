@@ -38,5 +38,4 @@ pub use place::{Addressing, Credentials, MARKER, Object, Place, S3Settings, is_u
 pub use record::{Backup, Record, State, name_at, newest_good};
 pub use retention::{Keep, expired};
 pub use upload::Upload;
-#[doc(hidden)]
 pub use warning::Warning;

@@ -239,7 +239,6 @@ impl Place {
     }
 
     /// The warning about a bucket that keeps deleted versions for ever, with its hint as a field.
-    #[doc(hidden)]
     pub async fn versions_warning(&self) -> Option<Warning> {
         match &self.0 {
             Kind::Folder(..) => None,

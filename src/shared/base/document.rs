@@ -66,7 +66,6 @@ pub fn parse_value(text: &str) -> Result<Value, String> {
 }
 
 /// Parses as [`parse_value`] does. If the value is a list, a syntax error calls its first item `list[0]`.
-#[doc(hidden)]
 pub fn parse_named(text: &str, list: &str) -> Result<Value, String> {
     let parsed: yaml::Value = yaml::from_str(text).map_err(|error| {
         // The parser writes the path of a list item as `.[0]`.

@@ -106,13 +106,11 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 }
 
 /// An error with a hint, for code that returns `anyhow::Error`. A [`Failure`] finds the hint below any context.
-#[doc(hidden)]
 pub fn hinted(message: impl Display, hint: &str) -> Problem {
     Problem::new(Reason::Failed, message).hint(hint)
 }
 
 /// An error with its causes and its hint in one line, for a status or a log that has no field for the hint.
-#[doc(hidden)]
 pub fn one_line(error: &anyhow::Error) -> String {
     let hint = problems(error).find_map(|problem| problem.hint.clone());
     Problem { hint, ..Problem::new(Reason::Failed, format!("{error:#}")) }.line()

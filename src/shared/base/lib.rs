@@ -27,14 +27,12 @@ pub mod bucket_rules;
 pub mod clock;
 pub mod condition;
 pub mod dns;
-#[doc(hidden)]
 pub mod dockerignore;
 pub mod document;
 pub mod elapsed;
 pub mod emit;
 pub mod error;
 pub mod fault;
-#[doc(hidden)]
 pub mod json;
 pub mod mask;
 pub mod names;
@@ -45,11 +43,9 @@ pub mod printable;
 pub mod quantity;
 pub mod readiness;
 pub mod shell;
-#[doc(hidden)]
 pub mod stopped_step;
 pub mod table;
 pub mod tar_headers;
-#[doc(hidden)]
 pub mod template;
 pub mod text;
 pub mod value;

@@ -8,7 +8,6 @@ use crate::dns;
 pub const INSTALLATION: &str = "buildkit-operator";
 
 /// Provisioners whose volumes are folders of the node's disk.
-#[doc(hidden)]
 pub const FOLDER_PROVISIONERS: [&str; 5] = [
     "rancher.io/local-path",
     "microk8s.io/hostpath",

@@ -43,7 +43,7 @@ pub fn is_network(text: &str) -> bool {
 }
 
 /// Whether a text is `address/prefix`, as Kubernetes wants it.
-pub fn is_cidr(text: &str) -> bool {
+pub(crate) fn is_cidr(text: &str) -> bool {
     cidr(text).is_some()
 }
 

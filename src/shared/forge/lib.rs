@@ -13,7 +13,6 @@ pub mod files;
 pub mod git;
 mod guard;
 mod rate_limit;
-#[doc(hidden)]
 pub mod refs;
 mod repository;
 mod signature;

@@ -154,7 +154,6 @@ impl Client {
 
     /// Downloads the rest of a blob after its `beginning`, and verifies the digest of both together. `sink` gets each
     /// new chunk, and the blob's length with that chunk.
-    #[doc(hidden)]
     pub fn continue_blob<'a>(
         &'a self,
         repository: &'a Repository,

@@ -67,7 +67,6 @@ impl Client {
     }
 
     /// Uploads a blob that begins at `offset` of a larger file, unless the repository has it.
-    #[doc(hidden)]
     pub fn put_blob_from<'a>(
         &'a self,
         to: &'a Repository,

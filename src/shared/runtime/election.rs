@@ -26,17 +26,17 @@ impl Default for Timing {
 
 impl Timing {
     /// How long a lease is honoured after its last change.
-    pub fn lease_duration(self) -> Duration {
+    pub(crate) fn lease_duration(self) -> Duration {
         self.lease_duration
     }
 
     /// A holder that could not renew for this long steps down.
-    pub fn renew_deadline(self) -> Duration {
+    pub(crate) fn renew_deadline(self) -> Duration {
         self.renew_deadline
     }
 
     /// How often the holder renews.
-    pub fn retry_period(self) -> Duration {
+    pub(crate) fn retry_period(self) -> Duration {
         self.retry_period
     }
 }

@@ -142,7 +142,6 @@ impl Requests {
 
     /// Sends any request, for a command that sets its own timeout and explains the client's errors itself. A body is a
     /// content type and its JSON. The path's query must name the field manager, if the request needs one.
-    #[doc(hidden)]
     pub async fn call(&self, method: http::Method, path: &str, body: Option<(&str, &Value)>) -> kube::Result<Answer> {
         let request = http::Request::builder().method(method).uri(path);
         let request = match body {

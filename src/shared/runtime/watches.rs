@@ -24,7 +24,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub use self::changes::changes;
-#[doc(hidden)]
 pub use self::events::{Events, watch_all, watch_object, watch_path};
 pub use self::lookout::Lookout;
 use crate::lock;

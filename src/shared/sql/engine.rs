@@ -9,7 +9,7 @@ use bko_sql_core::{Entry, Outcome, Problem, Query, Snapshot};
 /// How long after a [look](Engine::look) ClickHouse takes a statement. All who share a database must agree on it.
 pub const SESSION: Duration = Duration::from_secs(2);
 /// How long a takeover waits before it judges a statement. ClickHouse closes a session up to two seconds late.
-pub const FENCE: Duration = Duration::from_secs(5);
+pub(crate) const FENCE: Duration = Duration::from_secs(5);
 
 /// Who migrates, and how patiently.
 #[derive(Clone, Debug)]

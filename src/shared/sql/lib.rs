@@ -14,6 +14,7 @@ pub mod tls;
 mod traces;
 
 pub use driver::{Report, migrate};
-pub use engine::{Engine, FENCE, Facts, Host, Options, SESSION, lock_lost};
+pub(crate) use engine::FENCE;
+pub use engine::{Engine, Facts, Host, Options, SESSION, lock_lost};
 pub use target::{Scope, Target, connect, connect_in};
 pub use traces::traces;

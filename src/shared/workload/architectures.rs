@@ -45,6 +45,7 @@ impl From<Listed> for Machine {
 /// The architectures of a cluster, the most frequent first.
 #[derive(Clone, Default)]
 pub struct Architectures {
+    /// Every architecture that a node has.
     pub all: Vec<String>,
     /// Those that have an open node.
     pub open: Vec<String>,
@@ -53,6 +54,7 @@ pub struct Architectures {
 }
 
 impl Architectures {
+    /// Counts the architectures of these nodes.
     pub fn of(nodes: &[Arc<Machine>]) -> Self {
         let (mut counts, mut open) = (BTreeMap::<&String, usize>::new(), BTreeSet::new());
         for node in nodes {

@@ -28,7 +28,6 @@ enum ParseError {
 }
 
 /// Whether the first invalid field of an expression is its weekday.
-#[doc(hidden)]
 pub fn is_weekday_invalid(cron: &str) -> bool {
     matches!(parse(cron), Err(ParseError::Field { name: WEEKDAY, .. }))
 }

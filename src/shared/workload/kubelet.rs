@@ -102,7 +102,6 @@ impl Summary {
     }
 
     /// The namespace, the name and the working set of each pod.
-    #[doc(hidden)]
     pub fn pod_memory(&self) -> impl Iterator<Item = (&str, &str, Option<u64>)> {
         self.pods.iter().flatten().filter_map(|pod| {
             let PodName { namespace, name } = pod.pod_ref.as_ref()?;

@@ -26,44 +26,27 @@
 //! | Foreign types | `operators` | the kinds of cert-manager and CloudNativePG |
 //! | | `kubelet`, `image_config` | a kubelet's disk figures; how an OCI image runs |
 
-#[doc(hidden)]
 pub mod architectures;
-#[doc(hidden)]
 pub mod capacity;
 pub mod cron;
 pub mod definition;
 pub mod deployment;
-#[doc(hidden)]
 pub mod fields;
-#[doc(hidden)]
 pub mod image_config;
 pub mod job;
-#[doc(hidden)]
 pub mod kubelet;
-#[doc(hidden)]
 pub mod lists;
-#[doc(hidden)]
 pub mod live;
-#[doc(hidden)]
 pub mod no_op;
-#[doc(hidden)]
 pub mod node_fields;
-#[doc(hidden)]
 pub mod operators;
-#[doc(hidden)]
 pub mod owner;
-#[doc(hidden)]
 pub mod parts;
 pub mod pod;
-#[doc(hidden)]
 pub mod routes;
-#[doc(hidden)]
 pub mod service_addresses;
-#[doc(hidden)]
 pub mod single_server;
-#[doc(hidden)]
 pub mod tenancy;
-#[doc(hidden)]
 pub mod traffic;
 
 /// An object from the JSON that the API server would send.

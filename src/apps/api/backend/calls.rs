@@ -37,7 +37,7 @@ impl Connection {
     }
 
     /// The kept projects that the caller may view or delete.
-    pub async fn kept_projects(&self) -> Outcome<Vec<KeptProject>> {
+    pub(crate) async fn kept_projects(&self) -> Outcome<Vec<KeptProject>> {
         self.call("listKeptProjects")?.send().await
     }
 
@@ -54,7 +54,7 @@ impl Backend {
     }
 
     /// The same. With `inherit`, the console also hands over what somebody else's app has left. A kubeconfig always does.
-    pub async fn create_inheriting(&self, wait: bool, inherit: bool) -> Outcome<Created> {
+    pub(crate) async fn create_inheriting(&self, wait: bool, inherit: bool) -> Outcome<Created> {
         let body = NewProject { name: self.name().into(), inherit };
         self.reported(self.change("createProject", &[], wait)?.json(&body)).await
     }
@@ -87,7 +87,7 @@ impl Backend {
     }
 
     /// Lets its images run as root, or not.
-    pub async fn allow_root(&self, allowed: bool) -> Outcome<Option<Effect>> {
+    pub(crate) async fn allow_root(&self, allowed: bool) -> Outcome<Option<Effect>> {
         Ok(self.call("allowRoot", &[])?.json(&RootConsent { allowed }).send::<RootEffect>().await?.effect)
     }
 
@@ -138,12 +138,12 @@ impl Backend {
     }
 
     /// Adds one. With `wait`, until the forwarder has seen it.
-    pub async fn add_drain(&self, new: NewDrain, wait: bool) -> Outcome<Drain> {
+    pub(crate) async fn add_drain(&self, new: NewDrain, wait: bool) -> Outcome<Drain> {
         self.change("addDrain", &[], wait)?.json(&new).send().await
     }
 
     /// Removes one.
-    pub async fn remove_drain(&self, name: &str) -> Outcome<Drain> {
+    pub(crate) async fn remove_drain(&self, name: &str) -> Outcome<Drain> {
         // A path is logged, and a URL that was typed for the name may hold a password.
         drains::check_name(name).map_err(usage)?;
         self.call("removeDrain", &[name])?.send().await
@@ -155,7 +155,7 @@ impl Backend {
     }
 
     /// Adds hosts. `needs_edge` is for a caller that goes on with [`Self::until_secure`].
-    pub async fn add_domains(
+    pub(crate) async fn add_domains(
         &self,
         hosts: &[String],
         certificate: Option<Certificate>,
@@ -175,7 +175,7 @@ impl Backend {
     }
 
     /// Removes hosts.
-    pub async fn remove_domains(&self, hosts: &[String], wait: bool) -> Outcome<Vec<String>> {
+    pub(crate) async fn remove_domains(&self, hosts: &[String], wait: bool) -> Outcome<Vec<String>> {
         // A path is logged, and a URL that was typed for a host may hold a password. But a host that kubectl has put
         // into the App can be removed as it stands there.
         let mut named = Vec::new();
@@ -203,7 +203,7 @@ impl Backend {
     }
 
     /// Changes that.
-    pub async fn set_access(&self, access: Access, wait: bool) -> Outcome {
+    pub(crate) async fn set_access(&self, access: Access, wait: bool) -> Outcome {
         self.change("setAccess", &[], wait)?.json(&AccessMode { access }).send::<IgnoredAny>().await.map(drop)
     }
 
@@ -221,7 +221,7 @@ impl Backend {
     }
 
     /// Makes one. A snapshot, a recovery and a policy of deletion, which this endpoint does not take, need a kubeconfig.
-    pub async fn create_volume(&self, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
+    pub(crate) async fn create_volume(&self, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
         if let Self::Cluster(ctx) = self
             && (spec.from_snapshot.is_some() || spec.recovery.is_some() || spec.deletion_policy != Default::default())
         {
@@ -238,12 +238,12 @@ impl Backend {
     }
 
     /// Lets one grow.
-    pub async fn resize_volume(&self, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
+    pub(crate) async fn resize_volume(&self, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
         self.change("resizeVolume", &[name], wait)?.json(&VolumeSize { size: size.into() }).send().await
     }
 
     /// Deletes one that nothing mounts. Returns whether its claim is kept.
-    pub async fn delete_volume(&self, name: &str) -> Outcome<bool> {
+    pub(crate) async fn delete_volume(&self, name: &str) -> Outcome<bool> {
         Ok(self.call("deleteVolume", &[name])?.send::<DeletedVolume>().await?.claim_kept)
     }
 
@@ -264,12 +264,12 @@ impl Backend {
     }
 
     /// Changes its settings.
-    pub async fn update_addon(&self, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
+    pub(crate) async fn update_addon(&self, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
         self.call("updateResource", &[&kind.to_string(), name])?.json(&wanted).send().await
     }
 
     /// Deletes one that is not attached.
-    pub async fn delete_addon(&self, kind: AddonKind, name: &str, delete_data: bool) -> Outcome {
+    pub(crate) async fn delete_addon(&self, kind: AddonKind, name: &str, delete_data: bool) -> Outcome {
         let call = self.call("deleteResource", &[&kind.to_string(), name])?;
         call.query(&ResourceDeletion { delete_data }).send::<IgnoredAny>().await.map(drop)
     }

@@ -63,7 +63,7 @@ impl Backend {
     }
 
     /// The log of a build, or its last `tail` lines. With `follow`, until the build ends.
-    pub async fn build_log(
+    pub(crate) async fn build_log(
         &self,
         number: u32,
         follow: bool,

@@ -27,7 +27,7 @@ enum Look<T> {
 
 impl Backend {
     /// Waits until the edge serves each of these hosts with a certificate. One that it refuses is taken out again.
-    pub async fn until_secure(&self, hosts: &[String], limit: Duration) -> Outcome<Vec<DomainStatus>> {
+    pub(crate) async fn until_secure(&self, hosts: &[String], limit: Duration) -> Outcome<Vec<DomainStatus>> {
         let (start, mut told) = (instant(), String::new());
         loop {
             // Minutes may pass, so a server that is away for a moment ends nothing.

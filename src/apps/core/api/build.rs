@@ -195,7 +195,7 @@ pub struct Image {
 
 impl Image {
     /// The most open access with which it may be released.
-    pub fn least_access(&self) -> Access {
+    pub(crate) fn least_access(&self) -> Access {
         self.declared.as_ref().and_then(|declared| declared.access).unwrap_or_default()
     }
 

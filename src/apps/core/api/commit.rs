@@ -15,7 +15,6 @@ const LONGEST_AUTHOR: usize = 100;
 const LONGEST_ID: usize = 200;
 
 /// A commit of an app's source.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "SourceCommit")]
 pub struct Commit {
@@ -39,7 +38,7 @@ impl Commit {
 
     /// Applies the limits of [`Self::new`] to a commit that was decoded.
     #[must_use]
-    pub fn sanitized(&self) -> Self {
+    pub(crate) fn sanitized(&self) -> Self {
         Self::new(&self.id, &self.subject, &self.author)
     }
 
@@ -62,7 +61,6 @@ impl Commit {
 
 impl Release {
     /// The commit that the release's image was built from, if that is known.
-    #[doc(hidden)]
     pub fn commit(&self) -> Option<Commit> {
         Commit::read(&self.metadata)
     }

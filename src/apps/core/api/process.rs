@@ -11,12 +11,11 @@ use super::{DURATION, MountedFile, PublicPort, Site, is_default};
 /// The condition of an App that says whether its processes with `autoscale` follow their load.
 pub const AUTOSCALING: &str = "Autoscaling";
 /// Kubernetes' name for the files of a pod outside its volumes.
-pub const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
+pub(crate) const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 /// The default of `temporarySize`.
-pub const TEMPORARY_SIZE: &str = "2Gi";
+pub(crate) const TEMPORARY_SIZE: &str = "2Gi";
 /// The process types that an App may name.
-#[doc(hidden)]
-pub const MOST_PROCESS_TYPES: usize = 64;
+pub(crate) const MOST_PROCESS_TYPES: usize = 64;
 
 /// One process type.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]

@@ -13,7 +13,7 @@ pub const REHEARSING: &str = "Rehearsing";
 /// The App's reason while that rehearsal is held.
 pub const WAITING_FOR_ACCEPTANCE: &str = "WaitingForAcceptance";
 /// The reason of a release whose rehearsal has failed.
-pub const REHEARSAL_FAILED: &str = "RehearsalFailed";
+pub(crate) const REHEARSAL_FAILED: &str = "RehearsalFailed";
 
 /// When releases are rehearsed, and what they may do without a person's acceptance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]

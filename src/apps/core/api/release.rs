@@ -218,7 +218,6 @@ impl ReleasePhase {
 }
 
 /// The ways to ask a release for an image. Each caller says which image it means.
-#[doc(hidden)]
 impl ReleaseSpec {
     /// Every image that the release needs. Code that keeps, backs up or compares images must cover them all.
     pub fn images(&self) -> Vec<&Image> {
@@ -266,8 +265,7 @@ impl ReleaseSpec {
     }
 
     /// Lets the image and the user of the main process stand for the app's.
-    #[doc(hidden)]
-    pub fn repeat_main_process(&mut self) {
+    pub(crate) fn repeat_main_process(&mut self) {
         let main = self.main_process().and_then(|main| self.resolved.get(main)).cloned().unwrap_or_default();
         let Some(pinned) = main.pinned else { return };
         (self.image, self.pull_secret, self.run_as) = (pinned.image, pinned.pull_secret, main.run_as);
@@ -294,7 +292,7 @@ impl Release {
     }
 
     /// Whether its pods wait until their node can read the pull secrets.
-    pub fn awaits_pull_secrets(&self) -> bool {
+    pub(crate) fn awaits_pull_secrets(&self) -> bool {
         self.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(annotation::AWAITS_PULL_SECRETS))
     }
 
@@ -304,7 +302,6 @@ impl Release {
     }
 
     /// Whether the registry has deleted its image to free disk space.
-    #[doc(hidden)]
     pub fn is_trimmed(&self) -> bool {
         self.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(annotation::TRIMMED))
     }

@@ -176,14 +176,12 @@ pub struct ColumnFindings {
 
 impl TableFindings {
     /// How many of the table's rows were deleted, even if other rows were inserted.
-    #[doc(hidden)]
     pub fn rows_deleted(&self) -> i64 {
         let fewer = self.rows_before.zip(self.rows_after).map_or(0, |(before, after)| before - after);
         fewer.max(if self.bookkeeping { 0 } else { self.rows_missing })
     }
 
     /// How long the app's own rows were locked, in milliseconds.
-    #[doc(hidden)]
     pub fn row_lock_millis(&self) -> i64 {
         if self.bookkeeping { 0 } else { self.rows_locked_millis }
     }
@@ -191,13 +189,11 @@ impl TableFindings {
 
 impl ColumnFindings {
     /// Whether the column no longer exists.
-    #[doc(hidden)]
     pub fn is_dropped(&self) -> bool {
         !self.kept && self.renamed_to.is_none()
     }
 
     /// How many values were erased or overwritten, apart from expected changes.
-    #[doc(hidden)]
     pub fn values_destroyed(&self) -> i64 {
         self.lost + if self.bookkeeping { 0 } else { self.changed }
     }

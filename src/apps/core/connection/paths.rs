@@ -8,7 +8,7 @@ use crate::settings_file::source::{Following, join};
 const LARGEST_CHANGE: usize = 256 << 10;
 
 /// Whether some change could leave a connected app as it is.
-pub fn has_paths(app: &App) -> bool {
+pub(crate) fn has_paths(app: &App) -> bool {
     app.spec.connection.as_ref().is_some_and(|connection| !connection.watch.is_empty() || !built_folder(app).is_empty())
 }
 

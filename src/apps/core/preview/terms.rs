@@ -44,7 +44,7 @@ impl Terms {
 
 /// Takes out of `settings` what a preview whose access is `present` may not have. The same file serves the parent, so
 /// nothing in it is an error.
-pub fn confine(settings: &mut AppSpec, present: Access) {
+pub(crate) fn confine(settings: &mut AppSpec, present: Access) {
     // These patterns have no `..`, so a new key does not compile until somebody decides whether a stranger's pull
     // request may set it. A key with `_` is left as it is here, and `sizes` handles those of processes.
     #[rustfmt::skip]

@@ -32,7 +32,6 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
 ///
 /// # Errors
 /// As [`plan`].
-#[doc(hidden)]
 pub fn plan_in_queue(
     observed: &Observed,
     settings: &Settings,
@@ -46,7 +45,6 @@ pub fn plan_in_queue(
 ///
 /// # Errors
 /// As [`plan`].
-#[doc(hidden)]
 pub fn plan_within(
     observed: &Observed,
     settings: &Settings,
@@ -254,7 +252,6 @@ pub fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
 }
 
 /// The plan of [`refused`], with a condition that names the `kind` of the refused object.
-#[doc(hidden)]
 pub fn refused_kind(app: &App, reason: &str, kind: Option<&str>, message: &str, now: Timestamp) -> Plan {
     let mut state = State::new(AppPhase::Failed, reason, message);
     let mut status = app.status.clone().unwrap_or_default();

@@ -4,7 +4,6 @@ use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::awaited;
-#[doc(hidden)]
 pub use super::own_settings::expand_settings;
 use super::process::{self, Pace};
 use crate::api::{App, Process, Release, ReleaseSpec};
@@ -21,7 +20,6 @@ pub fn policy(app: &str) -> String {
 
 /// The process types of a stack that a rehearsal does not start. They need other processes, of which a
 /// rehearsal has no copies.
-#[doc(hidden)]
 pub fn left_out(release: &ReleaseSpec) -> Vec<&str> {
     let needs_stack = |one: &Process| one.image.is_some() || one.once || !one.after.is_empty();
     let all = release.processes.iter().filter(|(name, one)| *name != RELEASE && one.schedule.is_none());

@@ -3,7 +3,6 @@
 use bko_base::printable;
 
 /// Variables that the platform sets for each process.
-#[doc(hidden)]
 pub const RESERVED: [&str; 6] =
     ["PORT", "REVISION", "SHPYRD_PROJECT", "SHPYRD_PROCESS", "SHPYRD_RELEASE", "SHPYRD_ISSUER"];
 

@@ -20,7 +20,6 @@
 mod backups;
 mod bucket;
 mod bucket_route;
-#[doc(hidden)]
 pub mod capacity;
 mod context;
 mod copies;

@@ -21,12 +21,10 @@
 //! | `server`, `disk`, `size`, `quota`, `network`, `health` | a server's pod, its disk, its size, whether it fits, who reaches it, why it does not run |
 
 pub mod bucket;
-#[doc(hidden)]
 pub mod collations;
 mod disk;
 pub mod dump;
 mod health;
-#[doc(hidden)]
 pub mod job_failure;
 mod jobs;
 pub mod location;
@@ -42,7 +40,6 @@ pub mod redis;
 pub mod rehearsal;
 pub mod rehearsal_agent;
 pub mod rehearsal_report;
-#[doc(hidden)]
 pub mod resize;
 pub mod restic;
 mod server;
@@ -54,7 +51,6 @@ pub mod unfilled;
 pub mod volume_backups;
 pub mod whereabouts;
 
-#[doc(hidden)]
 pub use self::jobs::slots::is_free as is_slot_free;
 // The paths under which these modules were released.
 pub use self::{rehearsal as stage, rehearsal_agent as scratch, volume_backups as holding};

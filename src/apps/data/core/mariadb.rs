@@ -31,7 +31,6 @@ pub const DUMP_ARGUMENTS: [&str; 9] = [
 ];
 /// The end of a query for the views that refer to a missing table, column or function, on which `mariadb-dump` fails.
 /// The server lists no columns for a view that it cannot open.
-#[doc(hidden)]
 pub const FROM_BROKEN_VIEWS: &str = "FROM information_schema.views \
     WHERE table_schema = DATABASE() AND HEX(table_name) NOT IN \
     (SELECT HEX(table_name) FROM information_schema.columns WHERE table_schema = DATABASE()) ORDER BY 1";

@@ -10,7 +10,6 @@ mod replication;
 mod spec;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod upgrade;
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
@@ -28,7 +27,8 @@ use self::credentials::Credentials;
 pub use self::credentials::{OWNER, PORT};
 pub use self::external::{check_ca, check_url};
 pub use self::replication::SCRIPT as REPLICATION_SCRIPT;
-pub use self::spec::{DEFAULT_STORAGE, DEFAULT_VERSION, Provider, check, newest_version};
+pub(crate) use self::spec::DEFAULT_STORAGE;
+pub use self::spec::{DEFAULT_VERSION, Provider, check, newest_version};
 use crate::names;
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;

@@ -57,7 +57,7 @@ impl Project {
     }
 
     /// Whether the App or one of its running releases names an add-on.
-    pub fn binds(&self, kind: &str, name: &str) -> bool {
+    pub(crate) fn binds(&self, kind: &str, name: &str) -> bool {
         let mut all = self.app.iter().flat_map(|app| app.spec.bindings.iter().chain(&self.released));
         all.any(|binding| binding.kind == kind && binding.name == name)
     }

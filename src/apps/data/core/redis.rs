@@ -17,7 +17,7 @@ use crate::size::{self, MI, Wanted, invalid};
 use crate::{lost, names, network, quota, resize, sleep, unfilled};
 
 /// The default size of a persistent store's disk.
-pub const DEFAULT_STORAGE: &str = "1Gi";
+pub(crate) const DEFAULT_STORAGE: &str = "1Gi";
 const PORT: u16 = AddonKind::Redis.endpoint().unwrap().port;
 /// The start script. The configuration comes through a pipe, so the password is in no command line and in no file.
 const START: &str = "exec \"$ENGINE-server\" - <<END\nrequirepass $REDISCLI_AUTH\n$SETTINGS\nEND\n";

@@ -40,7 +40,6 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use self::limits::objections;
 pub use self::planner::{Log, Observed, Plan};
 pub use self::queue::{has_slot, has_slot as has_turn, has_slot_among};

@@ -32,10 +32,10 @@ pub const HOLD: &str = "hold";
 pub const PROVE: &str = "prove";
 
 /// The port of a scratch server to which [`HOLD`] and [`PROVE`] connect. It opens once a dump can be restored.
-pub const CONTROL_PORT: u16 = 5433;
+pub(crate) const CONTROL_PORT: u16 = 5433;
 /// A port on which a scratch server accepts every connection. Only the egress policy blocks it, so a pod that can
 /// connect is not isolated.
-pub const WITNESS_PORT: u16 = 5434;
+pub(crate) const WITNESS_PORT: u16 = 5434;
 
 /// The start of the message for people with which [`PROVE`] reports a reachable address that must be closed.
 pub const NOT_ISOLATED: &str = "its pod is not isolated";

@@ -39,7 +39,6 @@ pub struct Outline {
     /// Each table that was locked or changed: its name, its rows, how long reads and writes were blocked, its changes.
     pub tables: Vec<[String; 5]>,
     /// What the rehearsal did not check. A report ends with this list.
-    #[doc(hidden)]
     pub not_checked: Vec<String>,
 }
 
@@ -52,7 +51,6 @@ pub fn text(rehearsal: &Rehearsal) -> String {
 
 /// Whether a report of [`text`] says that the rehearsal has passed, or `None` for any other text. The released event
 /// carries only text, and the answer only chooses a mark on the terminal.
-#[doc(hidden)]
 pub fn read_verdict(report: &str) -> Option<bool> {
     Some(report.lines().next()?.strip_prefix("Rehearsal r")?.ends_with(" has passed."))
 }

@@ -11,9 +11,8 @@ pub const MISSING: &str = "NoBackup";
 /// Their reason when a restore has failed, and may have written a part of the data.
 pub const RESTORE_FAILED: &str = "RestoreFailed";
 /// In the message of a database that is `Restoring`, as long as nothing can be loaded into it.
-pub const NO_SERVER: &str = "the server is not ready";
+pub(crate) const NO_SERVER: &str = "the server is not ready";
 /// The type and reason of the condition that a database has while its restore waits for its server.
-#[doc(hidden)]
 pub const WAITING_FOR_SERVER: &str = "WaitingForServer";
 /// The annotation that asks to delete what a failed restore has written, and to begin empty. It holds the [`failure`]
 /// that a person has seen, and so counts for no later one.

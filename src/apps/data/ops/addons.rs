@@ -96,13 +96,13 @@ impl Resource {
     }
 
     /// For a database that was restored to an earlier time than was asked for: a sentence with both times.
-    pub fn shortfall(&self) -> Option<String> {
+    pub(crate) fn shortfall(&self) -> Option<String> {
         let status: AddonStatus = self.status_as();
         condition::find_true(&status.conditions, RESTORED_EARLIER).map(|found| found.message.clone())
     }
 
     /// Whether a database can be backed up at all. Its condition `Backups` says if the installation has no location.
-    pub fn has_backup_location(&self) -> bool {
+    pub(crate) fn has_backup_location(&self) -> bool {
         let status: AddonStatus = self.status_as();
         condition::find(&status.conditions, "Backups").is_none_or(|backups| backups.reason != "NoPlace")
     }

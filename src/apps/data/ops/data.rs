@@ -51,7 +51,7 @@ pub(crate) struct Data {
 /// Whether and when data is backed up. What is left out stays, and an empty text brings back the default.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BackupSettings {
+pub(crate) struct BackupSettings {
     /// With `false`, a backup is taken only on request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,

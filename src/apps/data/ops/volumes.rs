@@ -19,13 +19,13 @@ use crate::ops::update::retry_on_conflict;
 use crate::ops::version;
 
 /// All of them.
-pub async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
+pub(crate) async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
     ctx.app().await?;
     ctx.list("").await
 }
 
 /// Makes a volume. With `wait`, it is returned once the controller has seen it.
-pub async fn create(ctx: &Context, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
+pub(crate) async fn create(ctx: &Context, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
     let app = ctx.app().await?;
     validate::name(name).map_err(usage)?;
     let mut volume = Volume::new(name, spec);
@@ -67,7 +67,7 @@ fn check_growth(name: &str, old: &str, new: &str) -> Outcome {
 }
 
 /// Lets a volume grow. With `wait`, it is returned once the controller has seen that.
-pub async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
+pub(crate) async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcome<Volume> {
     ctx.app().await?;
     let (volumes, params, what) = (ctx.api::<Volume>(), PatchParams::default(), format!("resize volume {name}"));
     let attempt = || async {
@@ -84,7 +84,7 @@ pub async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) -> Outcom
 }
 
 /// Deletes a volume that nothing mounts. Returns whether its claim is kept.
-pub async fn delete(ctx: &Context, name: &str) -> Outcome<bool> {
+pub(crate) async fn delete(ctx: &Context, name: &str) -> Outcome<bool> {
     let (app, volume) = (ctx.app().await?, get(ctx, name).await?);
     let mut users = BTreeSet::from_iter(volume.status.unwrap_or_default().mounted_by);
     let mounting = app.spec.processes.into_iter().filter(|(_, of)| of.volumes.iter().any(|mount| mount.name == name));

@@ -9,7 +9,7 @@ use crate::ops::context::{Context, Outcome, Reason, because, until};
 use crate::rehearsals::ops::rehearsals;
 
 /// Returns the numbers of the build and of the release that were under way.
-pub async fn cancel(ctx: &Context, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
+pub(crate) async fn cancel(ctx: &Context, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
     ctx.app().await?;
     let (build, release) = until(|| under_way(ctx)).await?;
     let names = [build.map(|number| format!("b{number}")), release.map(|number| format!("v{number}"))];

@@ -69,7 +69,7 @@ impl Cause {
     }
 
     /// Why a release did not become live, if it did not.
-    pub fn of_release(release: &Release) -> Option<Self> {
+    pub(crate) fn of_release(release: &Release) -> Option<Self> {
         let status = release.status.clone()?;
         let reason = ready(&status.conditions).0.to_owned();
         Some(Self { reason, message: status.cause?, tail: status.log_tail, hint: status.hint })

@@ -115,7 +115,7 @@ impl Request {
     }
 
     /// The same, and `advise` gets the [`advice`](Self::advice) whenever that is new.
-    pub async fn follow_advising(&mut self, mut advise: impl FnMut(String)) -> Outcome<Report> {
+    pub(crate) async fn follow_advising(&mut self, mut advise: impl FnMut(String)) -> Outcome<Report> {
         let (mut heard, mut running, mut advice) = (instant(), None, String::new());
         let mut endings = endings::watch(&self.ctx);
         loop {

@@ -32,13 +32,13 @@ pub(crate) const LARGEST_SOURCE: u64 = 512 << 20;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// A Docker configuration that may push to and pull from `farm/NAME`.
-pub async fn login(client: &Client, name: &str) -> Outcome<String> {
+pub(crate) async fn login(client: &Client, name: &str) -> Outcome<String> {
     validate::name(name).map_err(usage)?;
     Ok(User::Farm(name.into()).docker_config(&key(client).await?))
 }
 
 /// Deletes the images and sources that nothing uses any more. Returns the registry's summary.
-pub async fn collect(client: &Client) -> Outcome<String> {
+pub(crate) async fn collect(client: &Client) -> Outcome<String> {
     let token = User::Admin.token(&key(client).await?);
     accepted("collect", send(client, Method::POST, "/collect", &token, None).await?)
 }
@@ -74,7 +74,7 @@ pub(crate) async fn key(client: &Client) -> Outcome<Vec<u8>> {
 }
 
 /// The archives of one app, each under its SHA-256 in hex.
-pub struct Sources {
+pub(crate) struct Sources {
     client: Client,
     id: String,
     token: String,
@@ -82,7 +82,7 @@ pub struct Sources {
 
 impl Sources {
     /// Waits until the controller has given the app its token.
-    pub async fn of(ctx: &Context, app: &App) -> Outcome<Self> {
+    pub(crate) async fn of(ctx: &Context, app: &App) -> Outcome<Self> {
         until(|| async { Ok(Self::opened_by(ctx, app, ctx.get::<Secret>(project::PUSH_SECRET).await?)) }).await
     }
 
@@ -124,12 +124,12 @@ impl Sources {
     }
 
     /// Whether the archive is there already.
-    pub async fn has(&self, sha256: &str) -> Outcome<bool> {
+    pub(crate) async fn has(&self, sha256: &str) -> Outcome<bool> {
         Ok(send(&self.client, Method::HEAD, &self.path(sha256)?, &self.token, None).await?.0.is_success())
     }
 
     /// Fails unless the archive is there.
-    pub async fn require(&self, sha256: &str) -> Outcome {
+    pub(crate) async fn require(&self, sha256: &str) -> Outcome {
         if !self.holds(sha256).await? {
             return Err(because(Reason::Refused, format!("the project has no source {sha256}")).hint("upload it first"));
         }
@@ -137,7 +137,7 @@ impl Sources {
     }
 
     /// Uploads an archive as it is read. It has so many bytes, if that is known.
-    pub async fn put(&self, sha256: &str, bytes: impl Into<Option<u64>>, archive: Body) -> Outcome {
+    pub(crate) async fn put(&self, sha256: &str, bytes: impl Into<Option<u64>>, archive: Body) -> Outcome {
         let path = self.path(sha256)?;
         let answer = send(&self.client, Method::PUT, &path, &self.token, Some((bytes.into(), archive))).await?;
         accepted("upload the source", answer).map(drop)

@@ -29,7 +29,7 @@ const MOST_INSTANCES: i32 = 1000;
 /// What to release: one of `image`, `git` and `blob`, or only `settings` in which every process has its own `image`.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Deployment {
+pub(crate) struct Deployment {
     /// An image to run as it is.
     pub image: Option<String>,
     /// A repository to build.
@@ -68,7 +68,7 @@ pub struct Deployment {
 /// The app whose image is released.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Promote {
+pub(crate) struct Promote {
     /// Its name.
     pub from: String,
     /// The release that must still be live there. Default: whichever is.
@@ -80,7 +80,7 @@ pub struct Promote {
 /// The app whose image would be released.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PromotionQuery {
+pub(crate) struct PromotionQuery {
     /// Default: that of the last promotion.
     pub from: Option<String>,
 }
@@ -88,7 +88,7 @@ pub struct PromotionQuery {
 /// Where the settings of a deploy come from. It is no part of the body, which an earlier console would then refuse.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct DeployQuery {
+pub(crate) struct DeployQuery {
     /// Whether the `shpyrd.yaml` in the source counts, and that of each new commit. Beside `settings`, it does from the
     /// next commit on. Default: only without `settings`.
     pub settings_from_source: Option<bool>,
@@ -97,7 +97,7 @@ pub struct DeployQuery {
 /// A Git repository.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Repository {
+pub(crate) struct Repository {
     /// Its URL, without credentials.
     pub url: String,
     /// A branch, a tag or a whole commit hash. Default: `HEAD`.
@@ -109,7 +109,7 @@ pub struct Repository {
 /// An archive of the source store.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Archive {
+pub(crate) struct Archive {
     /// Its SHA-256 in hex.
     #[schemars(pattern("^[0-9a-f]{64}$"))]
     pub sha256: String,
@@ -120,7 +120,7 @@ pub struct Archive {
 /// A rollback.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Rollback {
+pub(crate) struct Rollback {
     /// The release to run again. Default: the one that was live before.
     pub release: Option<u32>,
     /// Whether processes that have their own image and write to a volume return to their older image too.
@@ -136,7 +136,7 @@ pub struct Rollback {
 /// A rollback of code and data.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DataRollback {
+pub(crate) struct DataRollback {
     /// It is required if a config var has changed since the release whose code returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<ConfigChoice>,
@@ -147,7 +147,7 @@ pub struct DataRollback {
 /// A new release of the same content.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Redeploy {
+pub(crate) struct Redeploy {
     /// Whether the source is built or the image resolved again.
     #[serde(default)]
     pub rebuild: bool,
@@ -158,7 +158,7 @@ pub struct Redeploy {
 /// A restart of the live release.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Restart {
+pub(crate) struct Restart {
     /// A note for the release.
     pub note: Option<String>,
 }
@@ -166,7 +166,7 @@ pub struct Restart {
 /// Numbers of instances.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Scale {
+pub(crate) struct Scale {
     /// From 0 to 1000, by process type.
     pub processes: BTreeMap<String, i32>,
     /// A note for the release, if one is made.
@@ -176,7 +176,7 @@ pub struct Scale {
 /// Sizes of instances.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Resize {
+pub(crate) struct Resize {
     /// A size of the catalog, by process type.
     pub processes: BTreeMap<String, String>,
     /// A note for the release.
@@ -186,7 +186,7 @@ pub struct Resize {
 /// Changes of config vars, which make one release. It has no `Debug`, since it holds their values.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ConfigChange {
+pub(crate) struct ConfigChange {
     /// Values by name.
     #[serde(default)]
     pub set: BTreeMap<String, String>,

@@ -38,7 +38,6 @@ mod position;
 mod reader;
 mod receiver;
 mod server;
-#[doc(hidden)]
 pub mod store;
 mod story;
 mod syslog;

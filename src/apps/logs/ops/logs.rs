@@ -19,15 +19,16 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::api::LogParams;
 
-pub use self::listing::Listing;
-pub use self::merged::{Entry, Query, of_instances};
+pub(crate) use self::listing::Listing;
+pub(crate) use self::merged::of_instances;
+pub(crate) use self::merged::{Entry, Query};
 pub(crate) use self::search::Search;
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, Reason, SILENCE_TIMEOUT, ask, because, instant};
 use crate::processes::ops::instances::{has_ended, state};
 use crate::projects::ops::inspect::no_build;
 
 /// The log of a build, or its last `tail` lines. With `follow`, until the build ends.
-pub async fn of_build<F: Future<Output = Outcome>>(
+pub(crate) async fn of_build<F: Future<Output = Outcome>>(
     ctx: &Context,
     number: u32,
     follow: bool,
@@ -111,7 +112,7 @@ fn lines(ctx: &Context, pod: String, params: LogParams) -> BoxStream<'_, Outcome
 }
 
 /// The log of a container that runs once, from before its start to its end. Gives its exit code, if it has one.
-pub async fn to_end<F: Future<Output = Outcome>>(
+pub(crate) async fn to_end<F: Future<Output = Outcome>>(
     ctx: &Context,
     name: &str,
     container: &str,

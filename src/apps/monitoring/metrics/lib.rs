@@ -18,7 +18,6 @@ mod kills;
 mod prometheus;
 mod queries;
 mod routes;
-#[doc(hidden)]
 pub mod samples;
 mod series;
 mod targets;
@@ -27,5 +26,4 @@ mod usage;
 pub mod wire;
 
 pub use args::ServerArgs;
-#[doc(hidden)]
 pub use disks::reported_disks;

@@ -172,7 +172,6 @@ pub struct ReleaseMark {
 }
 
 /// An out-of-memory kill on the time axis.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
 pub struct OutOfMemoryMark {
     /// The process type of the instance that was killed.

@@ -16,7 +16,6 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(60);
 /// An entry of the receivers' Secret. Earlier releases cannot read it, so they post no messages to the monitor.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-#[doc(hidden)]
 pub struct HeartbeatEntry {
     /// The monitor's URL and authorities.
     pub heartbeat: Receiver,

@@ -39,7 +39,6 @@ pub struct Ledger {
     /// Why some disks are not measured.
     pub unmeasured: Option<String>,
     /// The heartbeats, by their names.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub heartbeats: BTreeMap<String, HeartbeatState>,
     /// The oldest first.
@@ -74,7 +73,6 @@ pub struct Progress {
     /// The answer to the last request for a test.
     pub tested: Option<Tested>,
     /// The last message that it has refused, and that was set aside.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<Message>,
     failures: u32,
@@ -86,7 +84,6 @@ pub struct Progress {
 /// How a heartbeat is doing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct HeartbeatState {
     /// Why it is not being sent.
     pub withheld: Option<String>,

@@ -38,9 +38,7 @@ mod usage;
 mod webhook;
 mod world;
 
-#[doc(hidden)]
 pub use heartbeat::HeartbeatEntry;
-#[doc(hidden)]
 pub use ledger::HeartbeatState;
 pub use ledger::{Ledger, Open, Progress, Tested};
 pub use message::{Message, State};
@@ -48,5 +46,4 @@ pub use notifier::Notifier;
 pub use receiver::{Form, Receiver};
 pub use settings::Settings;
 pub use store::{NAME, Receivers, Stored, test_annotation};
-#[doc(hidden)]
 pub use tokens::TokenExpiry;

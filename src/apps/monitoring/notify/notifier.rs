@@ -30,7 +30,6 @@ impl Notifier {
     ///
     /// That includes the time in which the Lease has expired and nobody else has taken it. With a full disk, the API
     /// server stores no renewal and the controller steps down, which is just when a message is needed.
-    #[doc(hidden)]
     pub async fn run_as_lease_holder(&self, server: &Server, tokens: &TokenExpiry) {
         let Some(candidate) = &server.candidate else {
             return term::run(&self.attempts, server, &|| true, Some(tokens)).await;

@@ -35,14 +35,12 @@ pub struct Receivers {
     /// By their names. One that cannot be read fails each attempt, so that its messages wait.
     pub all: BTreeMap<String, Result<Receiver, String>>,
     /// The monitors that get a heartbeat, by their names.
-    #[doc(hidden)]
     pub heartbeats: BTreeMap<String, Receiver>,
     pub(crate) tests: BTreeMap<String, String>,
 }
 
 impl Receivers {
     /// The names of the receivers, and then of the heartbeats.
-    #[doc(hidden)]
     pub fn names(&self) -> Vec<String> {
         self.all.keys().chain(self.heartbeats.keys()).cloned().collect()
     }

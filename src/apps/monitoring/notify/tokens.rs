@@ -21,7 +21,6 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(3600);
 const WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
 
 /// Asks a forge when the token of a repository expires, if it ever does.
-#[doc(hidden)]
 pub type TokenExpiry = dyn Fn(Repository) -> BoxFuture<'static, Result<Option<Timestamp>>> + Send + Sync;
 
 pub(crate) async fn check(requests: &Requests, apps: &[Arc<App>], lookup: &TokenExpiry, now: Timestamp) -> Sights {

@@ -38,7 +38,7 @@ pub(crate) struct VolumeUse {
 }
 
 /// Requests, errors, latency, CPU and memory.
-pub async fn of_app(ctx: &Context, query: MetricsQuery) -> Outcome<AppMetrics> {
+pub(crate) async fn of_app(ctx: &Context, query: MetricsQuery) -> Outcome<AppMetrics> {
     ctx.app().await?;
     let words = json!(query);
     let pairs = ["range", "by", "mode"].map(|name| format!("{name}={}", words[name].as_str().unwrap_or_default()));
@@ -86,7 +86,7 @@ fn disk_of(claims: &BTreeMap<String, DiskUse>, kind: AddonKind, name: &str, prov
 }
 
 /// What the nodes have, and what is requested and used of it.
-pub async fn capacity(client: &Client) -> Outcome<Capacity> {
+pub(crate) async fn capacity(client: &Client) -> Outcome<Capacity> {
     get(client, "/cluster", cluster_token(client).await?).await
 }
 

@@ -50,7 +50,7 @@ pub struct Instance {
 }
 
 /// All instances, without what else their pods say.
-pub async fn describe(ctx: &Context) -> Outcome<Instances> {
+pub(crate) async fn describe(ctx: &Context) -> Outcome<Instances> {
     let asleep = asleep(&ctx.app().await?);
     Ok(Instances { instances: all(ctx).await?, asleep })
 }
@@ -81,7 +81,7 @@ pub(crate) async fn all(ctx: &Context) -> Outcome<Vec<Instance>> {
 }
 
 /// The pods of process types, with names such as `web.1`, the oldest first.
-pub async fn list(ctx: &Context, only: Option<&str>) -> Outcome<Vec<(String, Pod)>> {
+pub(crate) async fn list(ctx: &Context, only: Option<&str>) -> Outcome<Vec<(String, Pod)>> {
     let mut pods = ctx.list::<Pod>(&format!("{}={},{}", label::APP, ctx.name, label::PROCESS)).await?;
     pods.retain(|pod| only.is_none_or(|only| only == process(pod)));
     pods.sort_by_cached_key(|pod| {
@@ -94,7 +94,7 @@ pub async fn list(ctx: &Context, only: Option<&str>) -> Outcome<Vec<(String, Pod
 }
 
 /// The instance of this name or process type that runs. Without a name, one of `web` comes first.
-pub async fn running(ctx: &Context, wanted: Option<&str>) -> Outcome<(String, Pod)> {
+pub(crate) async fn running(ctx: &Context, wanted: Option<&str>) -> Outcome<(String, Pod)> {
     let asleep = asleep(&ctx.app().await?).filter(|_| wanted.is_none_or(|it| it.split('.').next() == Some(WEB)));
     choose(&list(ctx, None).await?, wanted).cloned().map_err(|failure| match asleep {
         Some(why) => failure.hint(format!("{why}; `bko-install app run -- sh` starts a one-off instance")),
@@ -119,7 +119,7 @@ pub(crate) fn stopped(app: &App) -> Option<String> {
 }
 
 /// Why `web` has no instance, if it sleeps or the app is stopped for a full disk.
-pub fn asleep(app: &App) -> Option<String> {
+pub(crate) fn asleep(app: &App) -> Option<String> {
     if let Some(why) = stopped(app) {
         return Some(why);
     }
@@ -128,7 +128,7 @@ pub fn asleep(app: &App) -> Option<String> {
 }
 
 /// A pod of `web` that is ready, and its port.
-pub async fn web(ctx: &Context) -> Outcome<(String, u16)> {
+pub(crate) async fn web(ctx: &Context) -> Outcome<(String, u16)> {
     let port = |pod: &Pod| pod.spec.as_ref()?.containers.first()?.ports.as_ref()?.first().map(|it| it.container_port);
     let pods = list(ctx, Some(WEB)).await?;
     let mut ready = pods.iter().map(|(_, pod)| pod).filter(|pod| is_ready(pod));

@@ -21,9 +21,9 @@ use crate::ops::context::{
 };
 
 /// The pod's one container.
-pub const CONTAINER: &str = "run";
+pub(crate) const CONTAINER: &str = "run";
 /// The shell that an image has, if it has one.
-pub const SHELL: &str = "/bin/sh";
+pub(crate) const SHELL: &str = "/bin/sh";
 
 /// The command that runs a script in that shell, with these arguments.
 pub(crate) fn in_shell(script: &str, arguments: Vec<String>) -> Vec<String> {
@@ -34,7 +34,7 @@ pub(crate) fn in_shell(script: &str, arguments: Vec<String>) -> Vec<String> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "CommandInput")]
-pub enum Input {
+pub(crate) enum Input {
     /// No input.
     #[default]
     None,
@@ -45,7 +45,7 @@ pub enum Input {
 }
 
 /// The release that a command runs in. It is refused while a restore of the cluster keeps that release from running.
-pub async fn live_release(ctx: &Context) -> Outcome<Release> {
+pub(crate) async fn live_release(ctx: &Context) -> Outcome<Release> {
     let live = runnable_release(&ctx.app().await?)?;
     ctx.release(live).await?.ok_or_else(|| failed("no release is live").hint("run `bko-install app deploy`"))
 }
@@ -84,18 +84,9 @@ pub(crate) fn process_type<'a>(release: &'a ReleaseSpec, wanted: Option<&str>) -
     Err(usage(why).hint(format!("pass --process with one of: {}", all.join(", "))))
 }
 
-/// Makes the pod, and returns its name. For a terminal it only waits, and the words to execute in it come back too.
-pub async fn create(
-    ctx: &Context,
-    release: &Release,
-    command: &[String],
-    input: Input,
-) -> Outcome<(String, Vec<String>)> {
-    create_as(ctx, release, None, command, input).await
-}
-
-/// The same with the image and the variables of a process type, as [`process_type`] has chosen it.
-async fn create_as(
+/// Makes the pod, with the image and the variables of the type that [`process_type`] has chosen, and returns its name.
+/// For a terminal the pod only waits, and the command to execute in it is returned too.
+async fn create(
     ctx: &Context,
     release: &Release,
     process: Option<&str>,
@@ -119,7 +110,7 @@ async fn create_as(
 }
 
 /// Deletes the pod, if it is still there.
-pub async fn delete(ctx: &Context, name: &str) -> Outcome {
+pub(crate) async fn delete(ctx: &Context, name: &str) -> Outcome {
     ask("delete the pod", unless(404, ctx.api::<Pod>().delete(name, &DeleteParams::default()))).await.map(drop)
 }
 
@@ -140,12 +131,12 @@ fn prepare(container: &mut Container, input: Input) -> Vec<String> {
 }
 
 /// The runtime's words, if it could not start the container.
-pub async fn start_error(ctx: &Context, name: &str) -> Option<String> {
+pub(crate) async fn start_error(ctx: &Context, name: &str) -> Option<String> {
     bko_workload::pod::failed_start(&ctx.get::<Pod>(name).await.ok()??).map(str::to_owned)
 }
 
 /// Waits until the pod is no longer pending, and gives up when it cannot start.
-pub async fn started(ctx: &Context, name: &str) -> Outcome {
+pub(crate) async fn started(ctx: &Context, name: &str) -> Outcome {
     let (start, mut why) = (instant(), String::from("it is still pending"));
     while start.elapsed() < 5 * SILENCE_TIMEOUT {
         if let Ok(pod) = ctx.get::<Pod>(name).await {

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use self::parts::Found;
-pub use self::parts::{ProjectPart, Remains};
+pub(crate) use self::parts::{ProjectPart, Remains};
 use self::record::{DESTROYED, Protection, Record};
 use super::inspect;
 use super::lifecycle::{self, patch_namespace};
@@ -109,7 +109,7 @@ fn is_being_created(namespace: &Namespace, now: Timestamp) -> bool {
 }
 
 /// All kept projects of the cluster.
-pub async fn list(client: Client) -> Outcome<Vec<KeptProject>> {
+pub(crate) async fn list(client: Client) -> Outcome<Vec<KeptProject>> {
     let (all, params) = (Api::<Namespace>::all(client.clone()), ListParams::default().labels(label::APP));
     let (namespaces, apps) = (ask("list namespaces", all.list(&params)).await?, inspect::apps(client).await?);
     let has_app = |namespace: &str, name: &str| {
@@ -125,7 +125,7 @@ async fn without_app(ctx: &Context) -> Outcome<Option<Namespace>> {
 }
 
 /// The project without its `remains`, if it is kept and the caller may see it.
-pub async fn find(ctx: &Context, caller: Option<&Caller>) -> Outcome<Option<KeptProject>> {
+pub(crate) async fn find(ctx: &Context, caller: Option<&Caller>) -> Outcome<Option<KeptProject>> {
     Ok(without_app(ctx).await?.and_then(|namespace| KeptProject::of(&namespace, caller)))
 }
 
@@ -134,7 +134,7 @@ pub(crate) fn not_kept(name: &str) -> Failure {
 }
 
 /// What would outlive the app if it were destroyed, or what has outlived it. That is the same for every caller.
-pub async fn remains(ctx: &Context, _caller: Option<&Caller>) -> Outcome<Remains> {
+pub(crate) async fn remains(ctx: &Context, _caller: Option<&Caller>) -> Outcome<Remains> {
     let namespace = lifecycle::existing_namespace(ctx).await?;
     let Some(app) = ctx.get::<App>(&ctx.name).await? else {
         return Ok(Estate::read(ctx, namespace, &ctx.config().await?).await?.found.remains());

@@ -40,7 +40,7 @@ type Amounts = BTreeMap<String, String>;
 /// What a project may take.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Quota {
+pub(crate) struct Quota {
     /// Whether it was set for this project. Otherwise it is the installation's.
     pub is_own: bool,
     /// By the names of their resources. There is none where the project may take all.
@@ -49,7 +49,7 @@ pub struct Quota {
 
 /// The limit of one resource.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct QuotaLimit {
+pub(crate) struct QuotaLimit {
     /// As Kubernetes names it, such as `requests.memory`.
     pub resource: String,
     /// Such as `8Gi`.
@@ -61,7 +61,7 @@ pub struct QuotaLimit {
 /// Limits to set and to remove. The others stay.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct QuotaChange {
+pub(crate) struct QuotaChange {
     /// Amounts by resources, such as `8Gi` for `requests.memory`.
     pub set: BTreeMap<String, String>,
     /// Resources that are to have no limit.
@@ -70,7 +70,7 @@ pub struct QuotaChange {
 
 impl QuotaLimit {
     /// Whether more is used than it allows, as after it was lowered.
-    pub fn is_exceeded(&self) -> bool {
+    pub(crate) fn is_exceeded(&self) -> bool {
         self.used.as_deref().and_then(millis) > millis(&self.limit)
     }
 }
@@ -116,7 +116,7 @@ fn check_resource(resource: &str) -> Outcome {
 }
 
 /// The quota, and what is used of it.
-pub async fn get(ctx: &Context) -> Outcome<Quota> {
+pub(crate) async fn get(ctx: &Context) -> Outcome<Quota> {
     let is_own = own_quota(&existing_namespace(ctx).await?).is_some();
     let live = ctx.get::<ResourceQuota>(NAME).await?.unwrap_or_default();
     let mut used = amounts(live.status.and_then(|status| status.used));
@@ -126,7 +126,7 @@ pub async fn get(ctx: &Context) -> Outcome<Quota> {
 }
 
 /// Changes it. From then on it is the project's own, which `create` keeps.
-pub async fn change(ctx: &Context, change: QuotaChange) -> Outcome<Quota> {
+pub(crate) async fn change(ctx: &Context, change: QuotaChange) -> Outcome<Quota> {
     let before = present(ctx).await?;
     let limits = change.applied_to(before.clone())?;
     // It is noted only once the API server has taken it, since `create` would fail with a wrong one.
@@ -136,7 +136,7 @@ pub async fn change(ctx: &Context, change: QuotaChange) -> Outcome<Quota> {
 }
 
 /// Gives the project the installation's quota.
-pub async fn reset(ctx: &Context) -> Outcome<Quota> {
+pub(crate) async fn reset(ctx: &Context) -> Outcome<Quota> {
     let (before, limits) = (present(ctx).await?, ctx.config().await?.quota);
     if before != limits {
         write(ctx, &before, &limits).await?;

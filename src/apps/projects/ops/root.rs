@@ -17,7 +17,7 @@ use crate::ops::update::annotate_app;
 /// What follows from a new level.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum Effect {
+pub(crate) enum Effect {
     /// Instances that run as root go on, but no new one can start.
     RootCannotStart,
     /// A deploy that waited for the consent goes on.
@@ -27,12 +27,12 @@ pub enum Effect {
 }
 
 /// The level at which root is allowed, or is not.
-pub fn level(allowed: bool) -> &'static str {
+pub(crate) fn level(allowed: bool) -> &'static str {
     if allowed { "baseline" } else { "restricted" }
 }
 
 /// Lets the app's images run as root, or takes that back.
-pub async fn allow(ctx: &Context, allowed: bool) -> Outcome<Option<Effect>> {
+pub(crate) async fn allow(ctx: &Context, allowed: bool) -> Outcome<Option<Effect>> {
     let (name, space, app) = (&ctx.name, &ctx.namespace, ctx.app().await?);
     let (namespaces, params) = (Api::<Namespace>::all(ctx.client.clone()), PatchParams::default());
     let denied = || {

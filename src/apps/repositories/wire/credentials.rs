@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// A credential to try and to store.
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewCredential {
+pub(crate) struct NewCredential {
     /// What it opens.
     pub kind: CredentialKind,
     /// Where it is tried: the URL of a private repository, or a registry, or an image with its registry. It then serves
@@ -23,7 +23,7 @@ pub struct NewCredential {
 /// A credential, without its user name and its token.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct StoredCredential {
+pub(crate) struct StoredCredential {
     /// `KIND/HOST`.
     pub id: String,
     /// What it opens.
@@ -38,7 +38,7 @@ pub struct StoredCredential {
 
 /// The credentials of a project.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct StoredCredentials {
+pub(crate) struct StoredCredentials {
     /// By kind and host.
     pub credentials: Vec<StoredCredential>,
 }

@@ -33,7 +33,7 @@ mod term;
 use bko_apps_core::project::Rule;
 pub use failure::{Failure, Reason};
 pub use metrics::Metrics;
-pub use pair::{LONGEST_FILE, Pair, check};
+pub use pair::{Pair, check};
 pub use term::run;
 
 const ALL: &[&str] = &["get", "list", "watch", "create", "update", "delete"];

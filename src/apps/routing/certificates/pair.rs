@@ -18,7 +18,7 @@ use crate::failure::{Failure, Reason};
 use crate::pem::{self, Block};
 
 /// The most bytes that a file with certificates or a key may have.
-pub const LONGEST_FILE: usize = 64 << 10;
+pub(crate) const LONGEST_FILE: usize = 64 << 10;
 const LONGEST_CHAIN: usize = 10;
 const CERTIFICATE: &str = "CERTIFICATE";
 const KEY_HINT: &str = "provide the private key that the certificate was requested with";

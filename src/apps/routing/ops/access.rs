@@ -8,12 +8,12 @@ use crate::deploy::ops::change::{assign, observed};
 use crate::ops::context::{Context, Outcome, Reason, because, usage};
 
 /// What the App asks for.
-pub async fn get(ctx: &Context) -> Outcome<Access> {
+pub(crate) async fn get(ctx: &Context) -> Outcome<Access> {
     Ok(ctx.app().await?.spec.access.unwrap_or_default())
 }
 
 /// Changes it. That makes no release, and the instances run on. With `wait`, until the app's route has it.
-pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
+pub(crate) async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
     if access != Access::Public {
         let config = ctx.config().await?;
         needs_edge(&config, "requiring a sign-in")?;

@@ -149,12 +149,12 @@ async fn take_out(ctx: &Context, hosts: &[String]) -> Outcome<App> {
 }
 
 /// Refuses to wait for certificates that nothing would report.
-pub async fn can_await(ctx: &Context) -> Outcome {
+pub(crate) async fn can_await(ctx: &Context) -> Outcome {
     needs_edge(&ctx.config().await?, "--wait")
 }
 
 /// Refuses what only the platform's own edge can do.
-pub fn needs_edge(config: &Config, what: &str) -> Outcome {
+pub(crate) fn needs_edge(config: &Config, what: &str) -> Outcome {
     if config.routing.mode == RoutingMode::Edge {
         return Ok(());
     }

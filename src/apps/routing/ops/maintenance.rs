@@ -5,7 +5,7 @@ use crate::deploy::ops::change::{assign, observed};
 use crate::ops::context::{Context, Outcome};
 
 /// Turns it on or off. That makes no release, and the instances run on. With `wait`, until the controller has seen it.
-pub async fn set(ctx: &Context, is_on: bool, wait: bool) -> Outcome {
+pub(crate) async fn set(ctx: &Context, is_on: bool, wait: bool) -> Outcome {
     if is_on {
         needs_edge(&ctx.config().await?, "the maintenance page")?;
     }

@@ -22,6 +22,5 @@ pub mod people;
 pub mod problem;
 pub mod rights;
 pub mod tokens;
-#[doc(hidden)]
 pub mod two_factor;
 pub mod valid;

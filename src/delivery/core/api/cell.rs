@@ -33,7 +33,7 @@ pub struct CellSpec {
 
 impl CellSpec {
     /// Whether a PackageDeployment in this namespace may target the cell.
-    pub fn is_open_to(&self, namespace: &str) -> bool {
+    pub(crate) fn is_open_to(&self, namespace: &str) -> bool {
         self.namespace == namespace || self.deploy_from.iter().any(|allowed| allowed == namespace)
     }
 }

@@ -5,7 +5,7 @@ pub use bko_base::condition::{find, is_true, new, set};
 /// The object does what its spec says.
 pub const READY: &str = "Ready";
 /// The controller is still working towards the spec.
-pub const RECONCILING: &str = "Reconciling";
+pub(crate) const RECONCILING: &str = "Reconciling";
 /// The controller cannot go on until somebody changes something.
 pub const STALLED: &str = "Stalled";
 /// The package's digest is known.
@@ -21,4 +21,4 @@ pub const APPLIED: &str = "Applied";
 /// The Job, CronJob or Deployment is ready.
 pub const WORKLOAD_READY: &str = "WorkloadReady";
 /// The controller has its rights in the cell's namespace.
-pub const ACCESS_GRANTED: &str = "AccessGranted";
+pub(crate) const ACCESS_GRANTED: &str = "AccessGranted";

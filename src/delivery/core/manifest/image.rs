@@ -42,7 +42,7 @@ pub fn tag(version: &str) -> String {
 }
 
 /// Whether a text is `sha256:` and 64 hex digits.
-pub fn is_digest(text: &str) -> bool {
+pub(crate) fn is_digest(text: &str) -> bool {
     let is_hash = |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     text.strip_prefix("sha256:").is_some_and(is_hash)
 }

@@ -127,7 +127,7 @@ fn require(step: &Step, states: &[&str]) -> Result<(), String> {
 }
 
 /// The reason of a decision's Event.
-pub fn deed(verb: &Verb) -> &'static str {
+pub(crate) fn deed(verb: &Verb) -> &'static str {
     match verb {
         Verb::Accept { .. } => "Accepted",
         Verb::Resolve { applied: true, .. } => "ResolvedApplied",

@@ -61,7 +61,7 @@ pub fn answer(text: &str, found: Result<(Tool, History), String>, steps: &[&Step
 }
 
 /// The tools that may have applied a package's migration.
-pub fn suspects(step: &Step) -> &'static [Tool] {
+pub(crate) fn suspects(step: &Step) -> &'static [Tool] {
     step.file_name().map_or(&[], |file| Tool::behind(file, step.spec.migration.sql.as_deref().unwrap_or_default()))
 }
 

@@ -50,7 +50,7 @@ pub const CONTENT: Kind = Kind {
 };
 
 /// Layer 1 of another tool, when it is searched for manifests in memory.
-pub const SEARCHED: Kind = Kind { packed: 16 << 20, unpacked: 256 << 20, ..CONTENT };
+pub(crate) const SEARCHED: Kind = Kind { packed: 16 << 20, unpacked: 256 << 20, ..CONTENT };
 
 /// The most bytes before an entry's content. The tar parser keeps long names and attributes in memory.
 const MAX_HEADERS: u64 = 16 << 10;

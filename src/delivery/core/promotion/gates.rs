@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_base::fault::Faults;
 use bko_base::object::Live;
 use serde_json::Value;
 
@@ -11,7 +10,6 @@ use crate::api::{Cell, CellSpec, DataSet, Store};
 use crate::package::Package;
 use crate::policy::{self, Environment};
 use crate::stores::{Catalog, lookup};
-use crate::tree;
 
 /// A gate is closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,11 +39,6 @@ pub fn has_run(environment: &Environment, before: &str, age: Option<Duration>) -
         });
     }
     Ok(format!("run: has {deed} in {before}"))
-}
-
-/// The Stores and DataSets in a file of `stores/`, placed in the cell's namespace.
-pub fn store_objects(path: &str, text: &str, cell: &policy::Cell) -> Result<Vec<Value>, Faults> {
-    tree::stores::read([(path, text)], cell).map(|stores| stores.objects)
 }
 
 /// The Stores and DataSets that an environment is known to have.

@@ -54,7 +54,7 @@ impl Desired<'_> {
     }
 
     /// Whether an object is in the namespace where the package runs now.
-    pub fn is_here(&self, metadata: &ObjectMeta) -> bool {
+    pub(crate) fn is_here(&self, metadata: &ObjectMeta) -> bool {
         namespace(metadata) == self.namespace
     }
 
@@ -82,7 +82,7 @@ impl Desired<'_> {
     }
 
     /// The labels and annotations of a pod.
-    pub fn pod_marks(&self) -> ObjectMeta {
+    pub(crate) fn pod_marks(&self) -> ObjectMeta {
         shape::marked(self.marks(), &self.observed.object.spec)
     }
 
@@ -101,7 +101,7 @@ impl Desired<'_> {
     /// The metadata of the CronJob or Deployment with this spec.
     ///
     /// Every generation changes it. A late write of a former leader then meets a conflict.
-    pub fn revised(&self, spec: &Value) -> ObjectMeta {
+    pub(crate) fn revised(&self, spec: &Value) -> ObjectMeta {
         let generation = self.observed.object.metadata.generation.unwrap_or_default();
         let mut metadata = self.metadata(self.name());
         annotate(&mut metadata, REVISION, &format!("{generation}-{}", hash(spec.clone())));

@@ -93,7 +93,7 @@ pub fn attempts(run: &Run) -> Option<String> {
 }
 
 /// Notes that a streaming or semantic package has become ready. Promotion takes that as evidence.
-pub fn record_revision(desired: &Desired<'_>, status: &mut PackageDeploymentStatus) {
+pub(crate) fn record_revision(desired: &Desired<'_>, status: &mut PackageDeploymentStatus) {
     let id = format!("{}-{}", desired.name(), hash(json(&[desired.settings.mode.as_str(), desired.digest()])));
     if status.history.first().is_none_or(|last| last.id != id) {
         let now = Some(Time(desired.observed.now));

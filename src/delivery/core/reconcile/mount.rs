@@ -51,7 +51,7 @@ pub fn wanted(cube: &Deployment) -> Result<Option<String>, String> {
 
 impl Mount {
     /// Whether a follower has it.
-    pub fn is_in(&self, cube: &Deployment) -> bool {
+    pub(crate) fn is_in(&self, cube: &Deployment) -> bool {
         let Some(pod) = cube.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()) else { return true };
         let volume = pod.volumes.iter().flatten().find(|volume| volume.name == VOLUME);
         let Some(path) = &self.path else { return volume.is_none() };
@@ -63,7 +63,7 @@ impl Mount {
     }
 
     /// Changes the spec of a pod. It is JSON, so that the fields of a newer Kubernetes stay.
-    pub fn put_into(&self, pod: &mut Value) {
+    pub(crate) fn put_into(&self, pod: &mut Value) {
         let item = |file: &String| KeyToPath { key: key(file), path: format!("{FOLDER}/{file}"), ..Default::default() };
         let items = Some(self.files.iter().map(item).collect());
         let source = ConfigMapVolumeSource { name: self.revision.clone(), items, ..Default::default() };

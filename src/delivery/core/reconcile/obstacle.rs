@@ -29,7 +29,7 @@ pub fn of_job(observed: &Observed, job: &Job) -> Option<String> {
 }
 
 /// What keeps one of these pods from starting.
-pub fn of_pods(pods: &[&Pod], now: Timestamp) -> Option<String> {
+pub(crate) fn of_pods(pods: &[&Pod], now: Timestamp) -> Option<String> {
     if let Some(trouble) = job::obstacle(pods) {
         return Some(trouble.describe());
     }
@@ -41,7 +41,7 @@ pub fn of_pods(pods: &[&Pod], now: Timestamp) -> Option<String> {
 }
 
 /// Plans a pass for the moment at which a wait becomes too long. No object changes then.
-pub fn plan_next_look(observed: &Observed, plan: &mut Plan) {
+pub(crate) fn plan_next_look(observed: &Observed, plan: &mut Plan) {
     let jobs = observed.live.unfinished().filter_map(|job| Some((podless_since(observed, job)?, PODLESS)));
     let pods = observed.live.pods.iter().filter_map(|pod| Some((placed_since(pod)?, UNSTARTED)));
     for (since, patience) in jobs.chain(pods) {

@@ -18,7 +18,7 @@ use crate::api::{ConcurrencyPolicy, Phase, Run, RunStatus, annotation, reason};
 /// On a Job that is not released yet: its generation. A Job that a person has suspended lacks it, and stays so.
 pub const HELD: &str = "datakit.infoblox.dev/held";
 /// The reason while another run is in the way.
-pub const WAITING_FOR_RUN: &str = "WaitingForRun";
+pub(crate) const WAITING_FOR_RUN: &str = "WaitingForRun";
 
 /// Whether a Job waits for its release.
 pub fn is_held(job: &Job) -> bool {
@@ -87,7 +87,7 @@ pub fn start(desired: &Desired<'_>, spec: JobSpec, plan: &mut Plan) -> Result<Ru
 }
 
 /// Deletes the Jobs that are held for an earlier spec.
-pub fn drop_superseded(observed: &Observed, plan: &mut Plan) {
+pub(crate) fn drop_superseded(observed: &Observed, plan: &mut Plan) {
     for job in observed.live.unfinished() {
         if annotated(&job.metadata, HELD).is_some_and(|held| held != generation(observed)) {
             plan.delete(Kind::Job, &job.metadata);
@@ -137,7 +137,7 @@ fn make_way(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
 }
 
 /// Whether a Job cannot start. It would never end, and keep out the very revision that mends it.
-pub fn is_stuck(desired: &Desired<'_>, job: &Job, plan: &mut Plan) -> bool {
+pub(crate) fn is_stuck(desired: &Desired<'_>, job: &Job, plan: &mut Plan) -> bool {
     obstacle::plan_next_look(desired.observed, plan);
     obstacle::of_job(desired.observed, job).is_some()
 }

@@ -124,12 +124,12 @@ impl Plan {
     }
 
     /// Whether an object is at least so old. If not, another pass is planned.
-    pub fn has_aged(&mut self, metadata: &ObjectMeta, age: Duration, now: Timestamp) -> bool {
+    pub(crate) fn has_aged(&mut self, metadata: &ObjectMeta, age: Duration, now: Timestamp) -> bool {
         self.has_lasted(metadata.creation_timestamp.as_ref().map_or(now, |time| time.0), age, now)
     }
 
     /// Whether so much time has passed since a moment. If not, another pass is planned.
-    pub fn has_lasted(&mut self, since: Timestamp, span: Duration, now: Timestamp) -> bool {
+    pub(crate) fn has_lasted(&mut self, since: Timestamp, span: Duration, now: Timestamp) -> bool {
         let left = span.saturating_sub(now.duration_since(since).try_into().unwrap_or_default());
         if !left.is_zero() {
             self.again = Some(self.again.map_or(left, |again| again.min(left)));

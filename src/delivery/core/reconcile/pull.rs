@@ -13,7 +13,7 @@ use crate::api::{PackageDeployment, Phase, Resolved, condition, reason};
 use crate::package::{self, Package};
 
 /// The reason of `Resolved` when the tag names another digest than the one that runs.
-pub const TAG_MOVED: &str = "TagMoved";
+pub(crate) const TAG_MOVED: &str = "TagMoved";
 /// From this failure on, the phase is `Failed`.
 const PATIENCE: u32 = 5;
 

@@ -103,14 +103,14 @@ fn judge(desired: &Desired<'_>, schedule: &Schedule, plan: &Plan) -> Verdict {
 }
 
 /// Lets `suspend` through while nothing else can be applied. It is wanted most when something is broken.
-pub fn suspend_if_asked(observed: &Observed, plan: &mut Plan) {
+pub(crate) fn suspend_if_asked(observed: &Observed, plan: &mut Plan) {
     if settings::is_suspended(&observed.object.spec) {
         observed.live.cron_jobs.iter().for_each(|live| suspend(live, plan));
     }
 }
 
 /// Lets `suspend` through alone, after the API server has refused what came with it.
-pub fn suspend_first(observed: &Observed, plan: &mut Plan) {
+pub(crate) fn suspend_first(observed: &Observed, plan: &mut Plan) {
     let refused = std::mem::take(&mut plan.writes);
     suspend_if_asked(observed, plan);
     if plan.writes.is_empty() {

@@ -21,7 +21,7 @@ pub fn move_to(namespace: &str, status: &mut PackageDeploymentStatus) {
 }
 
 /// Writes phase and conditions. A step that the pass has not reached has no condition.
-pub fn conclude(observed: &Observed, verdict: &Verdict, plan: &mut Plan) {
+pub(crate) fn conclude(observed: &Observed, verdict: &Verdict, plan: &mut Plan) {
     let mut stated = vec![(READY, verdict.state == State::Ready, verdict)];
     stated.extend(plan.conditions.iter().map(|(type_, step)| (*type_, step.state == State::Ready, step)));
     match verdict.state {

@@ -3,7 +3,7 @@
 use crate::api::Phase;
 
 /// The reason of every wait that needs nobody's attention, apart from the first pull.
-pub const PROGRESSING: &str = "Progressing";
+pub(crate) const PROGRESSING: &str = "Progressing";
 
 /// The three states of kstatus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

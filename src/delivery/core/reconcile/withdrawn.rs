@@ -20,7 +20,7 @@ use crate::api::{Run, SchemaPolicy, annotation, condition};
 /// Takes the retries from the Jobs of a withdrawn version, and deletes those that have done nothing yet.
 ///
 /// These writes come first: one that is refused must not hold them up.
-pub fn stop_jobs(observed: &Observed, plan: &mut Plan) {
+pub(crate) fn stop_jobs(observed: &Observed, plan: &mut Plan) {
     if may_be_refused(observed, plan) {
         return;
     }
@@ -44,7 +44,7 @@ pub fn stop_jobs(observed: &Observed, plan: &mut Plan) {
 }
 
 /// Suspends the CronJob of a withdrawn version that cannot be replaced yet. A first pull is waited for.
-pub fn stop_schedule(observed: &Observed, plan: &mut Plan) {
+pub(crate) fn stop_schedule(observed: &Observed, plan: &mut Plan) {
     let is_pulling = observed.target.is_ok() && matches!(observed.pull, Pull::Pending);
     if is_pulling || may_be_refused(observed, plan) || settings::is_suspended(&observed.object.spec) {
         return;

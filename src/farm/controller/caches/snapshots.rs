@@ -38,7 +38,7 @@ impl Caches {
     }
 
     /// The keys that have snapshots.
-    pub fn keys_with_snapshots(&self) -> Vec<String> {
+    pub(crate) fn keys_with_snapshots(&self) -> Vec<String> {
         self.by_key().iter().flat_map(BTreeMap::keys).cloned().collect()
     }
 

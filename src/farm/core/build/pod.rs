@@ -49,7 +49,7 @@ const FARM_CA: &str = "/certs/ca.pem";
 pub const CONFIG_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/buildkitd.toml";
 
 /// Annotation that carries authorities of registries in the same way.
-pub const REGISTRY_CA_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/registry-ca.pem";
+pub(crate) const REGISTRY_CA_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/registry-ca.pem";
 
 /// Prefix of the annotation for a container's AppArmor profile. Kubernetes 1.29 drops the field, and knows only this.
 const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io";

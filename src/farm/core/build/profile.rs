@@ -13,7 +13,7 @@ const ROOTLESS_ID: i64 = 1000;
 
 /// How one daemon is confined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Confinement<'a> {
+pub(crate) enum Confinement<'a> {
     /// An ordinary user, with a user namespace that the daemon makes itself.
     Rootless,
     /// Root in a user namespace that the kubelet makes, and so nobody outside.
@@ -27,7 +27,7 @@ pub enum Confinement<'a> {
 impl<'a> Confinement<'a> {
     /// Untrusted builds go to the sandbox when there is one, whatever the
     /// project's own profile.
-    pub fn of(project: &Valid<'_>, settings: &'a Settings) -> Self {
+    pub(crate) fn of(project: &Valid<'_>, settings: &'a Settings) -> Self {
         match (&settings.sandbox, project.spec.security_profile) {
             (Some(sandbox), _) if project.key.is_fork() => Self::Sandboxed(sandbox),
             (_, SecurityProfile::Rootless) => Self::Rootless,
@@ -37,7 +37,7 @@ impl<'a> Confinement<'a> {
     }
 
     /// The rootless image, or its sibling for root.
-    pub fn image(self, settings: &Settings) -> String {
+    pub(crate) fn image(self, settings: &Settings) -> String {
         match self {
             Self::Rootless => settings.daemon_image.clone(),
             Self::Sandboxed(Sandbox { image: Some(image), .. }) => image.clone(),
@@ -46,12 +46,12 @@ impl<'a> Confinement<'a> {
     }
 
     /// Where the daemon keeps its cache.
-    pub fn data_dir(self) -> &'static str {
+    pub(crate) fn data_dir(self) -> &'static str {
         if self == Self::Rootless { "/home/user/.local/share/buildkit" } else { "/var/lib/buildkit" }
     }
 
     /// How the daemon stores the owners of files.
-    pub fn owners(self) -> Owners {
+    pub(crate) fn owners(self) -> Owners {
         match self {
             Self::Rootless => Owners::Rootless,
             Self::Userns => Owners::Userns,
@@ -60,18 +60,18 @@ impl<'a> Confinement<'a> {
     }
 
     /// Arguments beside those that every daemon has.
-    pub fn arguments(self) -> impl Iterator<Item = String> {
+    pub(crate) fn arguments(self) -> impl Iterator<Item = String> {
         // An unprivileged daemon cannot create a second process namespace.
         (self == Self::Rootless).then(|| "--oci-worker-no-process-sandbox".to_owned()).into_iter()
     }
 
     /// `false`: root in the pod is nobody on the node.
-    pub fn host_users(self) -> Option<bool> {
+    pub(crate) fn host_users(self) -> Option<bool> {
         (self == Self::Userns).then_some(false)
     }
 
     /// The runtime that makes the sandbox.
-    pub fn runtime_class(self) -> Option<String> {
+    pub(crate) fn runtime_class(self) -> Option<String> {
         match self {
             Self::Sandboxed(sandbox) => Some(sandbox.runtime_class.clone()),
             Self::Rootless | Self::Userns | Self::Privileged => None,
@@ -79,12 +79,12 @@ impl<'a> Confinement<'a> {
     }
 
     /// User and group of the daemon, and of the companion that reads its files.
-    pub fn user(self) -> i64 {
+    pub(crate) fn user(self) -> i64 {
         if self == Self::Rootless { ROOTLESS_ID } else { 0 }
     }
 
     /// Who the pod's containers run as, and who owns the cache.
-    pub fn pod_security(self) -> PodSecurityContext {
+    pub(crate) fn pod_security(self) -> PodSecurityContext {
         let id = self.user();
         PodSecurityContext {
             run_as_user: Some(id),
@@ -96,7 +96,7 @@ impl<'a> Confinement<'a> {
     }
 
     /// What the daemon's container may do.
-    pub fn container_security(self) -> SecurityContext {
+    pub(crate) fn container_security(self) -> SecurityContext {
         if self != Self::Rootless {
             // runc needs mounts and a writable cgroup tree. In a user namespace
             // or a sandbox these are privileges over that alone.

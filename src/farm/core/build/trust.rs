@@ -15,7 +15,7 @@ use crate::cached::Metadata;
 pub const CLIENT_CA: &str = "buildkit-operator.socialgouv.github.io/client-ca.pem";
 
 /// Label of the pod with the ids of their seeds.
-pub const SEEDS: &str = "buildkit-operator.socialgouv.github.io/client-seeds";
+pub(crate) const SEEDS: &str = "buildkit-operator.socialgouv.github.io/client-seeds";
 
 /// In a folder of its own: the daemon believes every file directly in `/etc/buildkit` of registries.
 const FILE: &str = "clients/ca.pem";

@@ -209,7 +209,7 @@ fn trusted_events(names: Vec<String>) -> Result<BTreeSet<String>, ConfigFault> {
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn check_event(name: &str) -> Result<(), String> {
+pub(crate) fn check_event(name: &str) -> Result<(), String> {
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_';
     match name {
         _ if name.is_empty() || name.len() > 64 || !name.bytes().all(plain) => {

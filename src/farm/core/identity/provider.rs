@@ -21,7 +21,7 @@ pub const AUDIENCE: &str = "buildkit-operator";
 /// Events of GitHub, Forgejo and Gitea that only somebody who may push can
 /// cause, and whose jobs run on a branch or a tag of the repository itself. In
 /// all others a stranger's proposal, comment or deployment may be what is built.
-pub const TRUSTED_EVENTS: [&str; 7] =
+pub(crate) const TRUSTED_EVENTS: [&str; 7] =
     ["push", "workflow_dispatch", "schedule", "release", "merge_group", "repository_dispatch", "create"];
 
 /// The issuer of github.com. Enterprises there may have a path of their own below it.
@@ -38,7 +38,7 @@ const LONGEST_ID: usize = 64;
 /// A provider as it is written down.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct RawProvider {
+pub(crate) struct RawProvider {
     #[serde(rename = "type")]
     kind: String,
     issuer: Option<String>,
@@ -205,7 +205,7 @@ impl Provider {
     }
 
     /// Whether its own rules say who may build. Any other provider vouches for every repository that it hosts.
-    pub fn has_rules(&self) -> bool {
+    pub(crate) fn has_rules(&self) -> bool {
         self.kind == Kind::Kubernetes
     }
 

@@ -6,7 +6,7 @@
 //! A direction holds a pipe or bytes only while its destination is full, and reads nothing meanwhile.
 
 /// Reads in one step, so that one busy direction does not keep out the rest.
-pub const TURNS: usize = 2;
+pub(crate) const TURNS: usize = 2;
 
 /// A splice of fewer bytes costs more than their copy, since only a further call shows that the source is dry.
 pub const SMALL: usize = 16 * 1024;

@@ -12,7 +12,7 @@ impl Certificates {
     ///
     /// # Errors
     /// See [`CertificatesError`].
-    pub fn with_provided(self, provided: Option<PathBuf>) -> Result<Self, CertificatesError> {
+    pub(crate) fn with_provided(self, provided: Option<PathBuf>) -> Result<Self, CertificatesError> {
         let Some(folder) = provided else { return Ok(self) };
         for fault in self.load(&folder)?.1 {
             tracing::warn!("the daemons' certificate in \"{}\": {fault}", folder.display());

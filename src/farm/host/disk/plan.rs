@@ -7,7 +7,7 @@ use bko_farm_companion::prune::Volume;
 
 /// Thresholds of free space, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub(crate) struct Marks {
     /// Below this no build starts: the rest is needed for pruning.
     pub stop: u64,
     /// Below this the disk is nearly full, and idle caches are pruned.
@@ -18,7 +18,7 @@ pub struct Marks {
 
 impl Marks {
     /// The thresholds for a disk of `total` bytes.
-    pub fn of(total: u64) -> Self {
+    pub(crate) fn of(total: u64) -> Self {
         Self {
             stop: (total / 100).clamp(1 << 20, 64 << 20),
             low: (total / 20).min(1 << 30),
@@ -37,7 +37,7 @@ pub(crate) fn rounded(total: u64) -> u64 {
 const START: u64 = 64 << 20;
 
 /// With less free, builds may fill the disk before a prune ends or a daemon at zero is up.
-pub const HURRY: u64 = 1 << 30;
+pub(crate) const HURRY: u64 = 1 << 30;
 
 /// From this share on inodes run out. BuildKit does not know which cache has how many.
 const INODES: f64 = 0.95;
@@ -52,7 +52,7 @@ pub enum Shortage {
 }
 
 /// The resource that is running out, if any. `building` is true while builds run, or one is about to.
-pub fn shortage(volume: &Volume, building: bool) -> Option<Shortage> {
+pub(crate) fn shortage(volume: &Volume, building: bool) -> Option<Shortage> {
     let marks = Marks::of(volume.bytes_total);
     let least = if building { marks.ahead } else { marks.low };
     if volume.inode_ratio() > INODES {
@@ -69,7 +69,7 @@ pub fn is_full(volume: &Volume) -> bool {
 }
 
 /// Whether the user should be warned.
-pub fn is_nearly_full(volume: &Volume) -> bool {
+pub(crate) fn is_nearly_full(volume: &Volume) -> bool {
     volume.bytes_available < Marks::of(volume.bytes_total).low || volume.inode_ratio() > INODES
 }
 

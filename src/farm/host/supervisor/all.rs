@@ -16,7 +16,7 @@ use crate::shared::{Announced, HostState};
 
 /// All supervisors.
 #[derive(Debug)]
-pub struct Supervisors {
+pub(crate) struct Supervisors {
     core: Arc<HostState>,
     kept: Mutex<HashSet<String>>,
     /// Daemons of an earlier run, until their supervisor takes them over.
@@ -26,12 +26,12 @@ pub struct Supervisors {
 
 impl Supervisors {
     /// With the daemons of an earlier run.
-    pub fn new(core: Arc<HostState>, found: HashMap<String, Process>) -> Arc<Self> {
+    pub(crate) fn new(core: Arc<HostState>, found: HashMap<String, Process>) -> Arc<Self> {
         Arc::new(Self { core, kept: Mutex::default(), found: Mutex::new(found), tasks: TaskTracker::new() })
     }
 
     /// Keeps daemons until the farm ends and every one of them is down.
-    pub async fn run(self: Arc<Self>, mut changes: UnboundedReceiver<String>) {
+    pub(crate) async fn run(self: Arc<Self>, mut changes: UnboundedReceiver<String>) {
         for record in self.core.index.all() {
             if let Ok(key) = record.project.spec.key.parse::<ProjectKey>() {
                 self.core.announce(&key, &record, Announced::Away);

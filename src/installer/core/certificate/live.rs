@@ -25,7 +25,7 @@ pub enum Layout {
 
 impl Layout {
     /// The keys of a server's or client's Secret: authority, certificate, private key.
-    pub fn leaf_keys(self) -> [&'static str; 3] {
+    pub(crate) fn leaf_keys(self) -> [&'static str; 3] {
         match self {
             Self::Pem => [CA, CERT, KEY],
             Self::Tls => ["ca.crt", "tls.crt", "tls.key"],

@@ -37,7 +37,6 @@ pub use immutable::describe_immutable;
 pub use keep::lacking_marks;
 pub use layout::{earlier_format, is_export_folder};
 pub use recipe::Recipe;
-#[doc(hidden)]
 pub use validation::schema_faults;
 
 /// How every exported file begins, so that an export can be told from
@@ -88,7 +87,7 @@ pub fn files(rendered: &Rendered, format: &Format) -> Vec<File> {
 }
 
 /// The files of an export that replaces another. `earlier` reads a file of that one.
-pub fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -> Option<String>) -> Vec<File> {
+pub(crate) fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -> Option<String>) -> Vec<File> {
     files_naming(rendered, format, earlier, &[])
 }
 

@@ -40,12 +40,6 @@ pub fn is_own_secret(object: &Object) -> bool {
     is_own(object) && is_secret(&object.body)
 }
 
-/// The images of the containers of a Pod, a workload or a CronJob.
-pub fn pod_images(body: &Value) -> Vec<&str> {
-    let containers = container_lists().filter_map(|list| body.pointer(&list)?.as_array()).flatten();
-    containers.filter_map(|container| container["image"].as_str()).collect()
-}
-
 fn container_lists() -> impl Iterator<Item = String> {
     POD_SPECS.into_iter().flat_map(|spec| [format!("{spec}/initContainers"), format!("{spec}/containers")])
 }

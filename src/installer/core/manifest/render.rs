@@ -31,7 +31,6 @@ pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Ren
 ///
 /// # Errors
 /// As [`render`].
-#[doc(hidden)]
 pub fn render_with_copy(
     bundle: &Bundle,
     profile: &Profile,

@@ -100,7 +100,7 @@ impl Renderer {
     ///
     /// # Errors
     /// What is wrong with the template, by line.
-    pub fn scalar_with(&self, text: &str, item: &str) -> Result<String, RenderError> {
+    pub(crate) fn scalar_with(&self, text: &str, item: &str) -> Result<String, RenderError> {
         let context = minijinja::context! { item, ..self.context.clone() };
         self.environment.render_named_str("scalar", text, context).map_err(|error| (&error).into())
     }

@@ -172,7 +172,6 @@ fn read_legacy_username(user: &str) -> Option<&str> {
 }
 
 /// The findings about the permissions of the user whom the API server calls `username`, if it says so.
-#[doc(hidden)]
 pub fn judge_user(
     needs: &Needs,
     lacking: &BTreeSet<Permission>,

@@ -32,7 +32,6 @@ pub fn places(rendered: &Rendered) -> Vec<(String, String)> {
 }
 
 /// A finding for each fault of the Secrets, or one that says that there is none.
-#[doc(hidden)]
 pub fn check(rendered: &Rendered, live: &LiveSecrets, now: Timestamp) -> Vec<Finding> {
     let faults = faults(rendered, live, now);
     or_all_present(rendered, faults.iter().map(|fault| finding(&fault.message(), &fault.hint, fault.fatal)).collect())

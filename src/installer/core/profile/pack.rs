@@ -84,7 +84,6 @@ pub fn named_paths(profile: &str, key: &str) -> Vec<String> {
 }
 
 /// Whether a profile has patches or labels. Faults are reported when the profile is resolved.
-#[doc(hidden)]
 pub fn has_customizations(profile: &str) -> bool {
     parse_mapping("", profile).is_ok_and(|(map, _)| customize::KEYS.iter().any(|key| map.contains_key(*key)))
 }

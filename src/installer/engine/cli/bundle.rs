@@ -23,7 +23,6 @@ use super::{Global, report};
 use crate::cluster::stored_profile;
 use crate::image::{self, ImageError};
 pub use files::profile_text;
-#[doc(hidden)]
 pub use stored::StoredCopy;
 
 /// Stands for the image of an executable that can have none. Values are merged with it, and nothing is rendered.
@@ -265,7 +264,7 @@ impl BundleArgs {
     }
 
     /// The profile that is asked for, else the recorded one, else the default.
-    pub fn profile_name<'a>(&'a self, recorded: &'a Recorded) -> &'a str {
+    pub(crate) fn profile_name<'a>(&'a self, recorded: &'a Recorded) -> &'a str {
         self.profile.as_deref().or(recorded.profile.as_deref()).unwrap_or(DEFAULT_PROFILE)
     }
 }

@@ -136,7 +136,6 @@ impl Verbs {
     }
 
     /// Calls `refused` with a verb of the top level and the words after it, if its command line cannot be parsed.
-    #[doc(hidden)]
     #[must_use]
     pub const fn on_refusal(self, refused: fn(&str, &[OsString], &clap::Error)) -> Self {
         Self { refused, ..self }

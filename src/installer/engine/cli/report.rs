@@ -13,7 +13,7 @@ use crate::cluster::{Event, Reporter};
 
 /// Why standard output could not be written.
 #[derive(Debug, thiserror::Error)]
-pub enum OutputError {
+pub(crate) enum OutputError {
     /// Its reader has gone away, as `head` does: nothing to complain about.
     #[error("standard output was closed")]
     Closed,

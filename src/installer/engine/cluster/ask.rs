@@ -48,7 +48,7 @@ impl Cluster {
     }
 
     /// Posts to a path what changes no installation: a review, a dry run, a trial.
-    pub async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
+    pub(crate) async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
         let request = || {
             let json = Request::post(path).header(http::header::CONTENT_TYPE, "application/json");
             json.body(body.to_string().into_bytes())
@@ -68,7 +68,6 @@ impl Cluster {
     }
 
     /// Reads a path of a Service, pod or node through the API server's proxy, in one attempt.
-    #[doc(hidden)]
     pub async fn ask_proxy(&self, path: &str) -> Result<String, ProxyError> {
         let unanswered = |message: String| ProxyError { code: None, message };
         let request = Request::get(path).body(Vec::new()).map_err(|error| unanswered(error.to_string()))?;

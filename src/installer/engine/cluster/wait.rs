@@ -69,7 +69,7 @@ pub struct NotReady {
 
 impl NotReady {
     /// The image that cannot be pulled, if that is the cause.
-    pub fn missing_image(&self) -> Option<&str> {
+    pub(crate) fn missing_image(&self) -> Option<&str> {
         match &self.culprit.as_ref()?.trouble.why {
             Why::Image(image) | Why::ImagePending(image) => Some(image),
             _ => None,
@@ -77,7 +77,7 @@ impl NotReady {
     }
 
     /// The command that shows more about the cause.
-    pub fn next_command(&self) -> String {
+    pub(crate) fn next_command(&self) -> String {
         let ObjectId { kind, group, namespace, name, .. } = &self.object;
         let kind = kind.to_lowercase();
         match (&self.culprit, namespace) {

@@ -62,7 +62,7 @@ pub async fn permissions(cluster: &Cluster, needs: &Needs, purposes: &[Purpose])
 }
 
 /// The plural names of these kinds, from the bundle or the API server.
-pub async fn known_plurals<'a>(
+pub(crate) async fn known_plurals<'a>(
     cluster: &Cluster,
     rendered: &Rendered,
     others: impl Iterator<Item = &'a ObjectId>,
@@ -73,7 +73,7 @@ pub async fn known_plurals<'a>(
 }
 
 /// The API server's plural names for these kinds. Unserved kinds are left out.
-pub async fn served_plurals<'a>(cluster: &Cluster, kinds: impl Iterator<Item = &'a ObjectId>) -> Plurals {
+pub(crate) async fn served_plurals<'a>(cluster: &Cluster, kinds: impl Iterator<Item = &'a ObjectId>) -> Plurals {
     let mut plurals = Plurals::new();
     for id in kinds {
         let kind = (id.group.clone(), id.kind.clone());

@@ -5,7 +5,7 @@ use bko_base::error::Problem;
 use bko_registry::{Client, Descriptor, Digest, Repository};
 
 use super::archive::{self, Blob, Image};
-use super::{Executable, ImageError, Platform, Written, open_all, own_platform};
+use super::{Executable, ImageError, Platform, Written, open_all};
 
 /// Why the image is not in the registry.
 #[derive(Debug, thiserror::Error)]
@@ -48,15 +48,7 @@ impl PushError {
     }
 }
 
-/// `REPOSITORY:TAG@DIGEST` of the running executable's image, as [`push`] will name it.
-///
-/// # Errors
-/// The executable cannot be read, or cannot run in an image.
-pub fn own_reference_in(repository: &str) -> Result<String, ImageError> {
-    reference_in(&[own_platform()?], repository)
-}
-
-/// The same for the image of `platforms`.
+/// `REPOSITORY:TAG@DIGEST` of the image of `platforms`, as [`push`] will name it.
 ///
 /// # Errors
 /// An executable cannot be read, or cannot run in an image.

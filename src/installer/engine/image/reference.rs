@@ -4,7 +4,7 @@ use bko_base::dns;
 
 /// Why a text names no image.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
-pub enum ReferenceError {
+pub(crate) enum ReferenceError {
     /// It has a digest, which only a registry or the archive itself can give.
     #[error("image reference \"{0}\" has a digest; expected name:tag")]
     Digest(String),
@@ -23,7 +23,7 @@ pub enum ReferenceError {
 ///
 /// # Errors
 /// No tag, a digest, or a malformed name.
-pub fn normalize_reference(reference: &str) -> Result<String, ReferenceError> {
+pub(crate) fn normalize_reference(reference: &str) -> Result<String, ReferenceError> {
     if reference.contains('@') {
         return Err(ReferenceError::Digest(reference.to_owned()));
     }

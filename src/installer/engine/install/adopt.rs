@@ -87,7 +87,7 @@ pub struct Release {
 ///
 /// # Errors
 /// When they cannot be read.
-pub async fn release_charts(cluster: &Cluster, namespace: &str) -> Result<Vec<Release>, InstallError> {
+pub(crate) async fn release_charts(cluster: &Cluster, namespace: &str) -> Result<Vec<Release>, InstallError> {
     releases(cluster, &Observations::new(), namespace).await.map_err(InstallError::Adopt)
 }
 

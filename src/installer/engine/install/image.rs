@@ -18,7 +18,6 @@ use bko_core::profile::PULL_SECRET;
 use bko_registry::{Client, Repository};
 use serde_json::Value;
 
-#[doc(hidden)]
 pub use self::bundled::BundledImages;
 use super::{InstallError, Installation};
 use crate::cluster::{ApiAnswer, Cluster, Event};

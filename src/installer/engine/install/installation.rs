@@ -44,7 +44,6 @@ pub struct Options {
     /// What that image is made of, unless it is named.
     pub executables: Executables,
     /// Images to copy before the first write.
-    #[doc(hidden)]
     pub bundle: Option<Arc<BundledImages>>,
     /// Objects that their level does not wait for, because the caller does once the lock is free.
     pub awaited_later: BTreeSet<ObjectId>,

@@ -84,7 +84,7 @@ async fn to_apply(
 ///
 /// # Errors
 /// When a definition cannot be looked at.
-pub async fn extra_operations(
+pub(crate) async fn extra_operations(
     cluster: &Cluster,
     rendered: &Rendered,
     record: Option<&Record>,

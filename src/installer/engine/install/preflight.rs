@@ -163,7 +163,7 @@ async fn explained(cluster: &Cluster, wanted: &Installation, error: InstallError
 
 /// The individual planning errors, except those that failed checks already report: missing
 /// permissions, terminating namespaces and provided Secrets.
-pub fn unexplained(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
+pub(crate) fn unexplained(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
     let fails = |check: Check| findings.iter().any(|f| f.check == check && f.verdict == CheckStatus::Fail);
     let ends = |causes: &[Cause]| causes.iter().any(|cause| cause.reason == "NamespaceTerminating");
     let is_told = |error: &RequestError| match error {

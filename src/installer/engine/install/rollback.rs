@@ -24,7 +24,7 @@ use crate::cluster::{Cluster, Event, record};
 ///
 /// # Errors
 /// See [`InstallError`].
-pub async fn prepare_rollback(
+pub(crate) async fn prepare_rollback(
     cluster: &Cluster,
     wanted: &Installation,
     number: Option<u32>,

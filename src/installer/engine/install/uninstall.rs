@@ -60,7 +60,11 @@ impl fmt::Display for Removal {
 ///
 /// # Errors
 /// When nothing is installed, when work runs, when the cluster cannot be looked at.
-pub async fn prepare_uninstall(cluster: &Cluster, namespace: &str, scope: &Scope) -> Result<Removal, InstallError> {
+pub(crate) async fn prepare_uninstall(
+    cluster: &Cluster,
+    namespace: &str,
+    scope: &Scope,
+) -> Result<Removal, InstallError> {
     let look = Look::new(cluster, namespace, scope).await?;
     permissions::to_uninstall(cluster, &look.record, namespace, !scope.delete.is_empty()).await?;
     look.removal().await

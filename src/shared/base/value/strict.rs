@@ -10,7 +10,6 @@ use serde_path_to_error::{Path, Segment};
 use crate::document::describe;
 
 /// What is wrong with one field of a value.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct FieldFault {
     /// The field, such as `cells[0].name`; empty for the value as a whole.
@@ -47,7 +46,6 @@ pub fn read<T: DeserializeOwned + Serialize>(raw: &Value) -> Result<T, String> {
 ///
 /// # Errors
 /// The first fault.
-#[doc(hidden)]
 pub fn read_fields<T: DeserializeOwned + Serialize>(raw: &Value) -> Result<T, FieldFault> {
     let read: T = serde_path_to_error::deserialize(raw).map_err(|error| said(raw, &error))?;
     let understood = serde_json::to_value(&read).map_err(|error| FieldFault::new("", &error.to_string()))?;

@@ -29,7 +29,6 @@ pub struct Comparison {
 
 impl Repository {
     /// Reads the commit with this whole hash, which may be the head of a fork's request.
-    #[doc(hidden)]
     pub async fn commit(&self, id: &str) -> Result<Commit, Trouble> {
         let id = hash(id)?;
         let path = match self.kind {

@@ -20,7 +20,6 @@ struct GitLabToken {
 
 impl Repository {
     /// When the token expires, if the forge gives a date. The request is not conditional, since no ETag covers that.
-    #[doc(hidden)]
     pub async fn token_expiry(&self) -> Result<Option<Timestamp>, Trouble> {
         let request = match (self.kind, self.url.rsplit_once("/projects/")) {
             (Kind::GitHub, _) => self.prepare(Method::GET, ""),
@@ -44,7 +43,6 @@ impl Repository {
     }
 
     /// Fails if the token may not read the checks of a branch. Only GitHub has a separate right for that.
-    #[doc(hidden)]
     pub async fn require_readable_checks(&self, branch: &str) -> Result<(), Trouble> {
         if self.kind != Kind::GitHub {
             return Ok(());

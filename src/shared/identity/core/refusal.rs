@@ -40,12 +40,10 @@ pub enum TokenRefusal {
 
 impl TokenRefusal {
     /// The end of a [`Self::Claim`] about a service account that no rule admits.
-    #[doc(hidden)]
     pub const NO_RULE: &str = "which no rule of its provider matches";
 
     /// The refusal that the text of a 401 displays, for choosing a hint. The client's released error has only that text.
     /// Of the details, only [`Self::NO_RULE`] is kept.
-    #[doc(hidden)]
     pub fn read(text: &str) -> Option<Self> {
         let claim = Self::Claim(String::new());
         if text.contains(Self::NO_RULE) {

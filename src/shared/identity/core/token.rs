@@ -7,7 +7,7 @@ use crate::claims::Claims;
 use crate::refusal::TokenRefusal;
 
 /// Largest token, in bytes; those of the known providers have about two thousand.
-pub const MAX_TOKEN: usize = 16 << 10;
+pub(crate) const MAX_TOKEN: usize = 16 << 10;
 
 /// A token in its parts. Nothing of it is verified.
 #[derive(Debug)]

@@ -50,7 +50,6 @@ impl Problem {
     }
 
     /// A problem in a line of a script. This released struct has no field for the line, so the message begins with it.
-    #[doc(hidden)]
     pub fn at(reason: &'static str, line: usize, message: &str) -> Self {
         Self::new(reason, format!("line {line}: {message}"))
     }

@@ -30,7 +30,7 @@ impl Backend {
     }
 
     /// Whether the project has uploaded this archive.
-    pub async fn has_source(&self, sha256: &str) -> Outcome<bool> {
+    pub(crate) async fn has_source(&self, sha256: &str) -> Outcome<bool> {
         Ok(self.call("getSource", &[sha256])?.slow().send::<StoredSource>().await?.stored)
     }
 

@@ -26,7 +26,7 @@ pub const KEY: &str = "key";
 /// Its file with the SQL that scrubs the copy for a preview.
 pub const SCRUB: &str = "scrub.sql";
 /// Its key with the secret of the project that such a copy is of.
-pub const SOURCE_KEY: &str = "source-key";
+pub(crate) const SOURCE_KEY: &str = "source-key";
 /// The folder in which the step `scrub` has that as [`KEY`].
 pub const SOURCE: &str = "source";
 /// Its file with the authority of the database's certificate, which is empty if there is none. The Secret with the URL

@@ -70,7 +70,7 @@ impl Log {
     }
 
     /// The major version that replays it up to a time, or to its end. A later database of its name may have another.
-    pub fn version_at(&self, time: Option<Timestamp>) -> Option<u32> {
+    pub(crate) fn version_at(&self, time: Option<Timestamp>) -> Option<u32> {
         let span = time.and_then(|time| self.spans.iter().rfind(|span| span.from <= time));
         span.map(|span| span.version).or(self.version)
     }

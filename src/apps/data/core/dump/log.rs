@@ -25,7 +25,7 @@ pub const BASES: &str = "bases";
 /// How the file of a base ends.
 pub const BASE: &str = ".tar.zst.age";
 /// The role that reads the log. It has `REPLICATION`, and is a member of `pg_read_all_stats`.
-pub const STREAMER: &str = "bko_log";
+pub(crate) const STREAMER: &str = "bko_log";
 /// How the names of our replication slots begin.
 pub const SLOT_PREFIX: &str = "bko_log_";
 

@@ -25,7 +25,6 @@ const MAX_CONCURRENT_JOBS_PER_PROJECT: usize = 2;
 const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Whether the project in `namespace` may create another Job.
-#[doc(hidden)]
 pub fn is_free(namespace: &str, jobs: &[Job], pods: &[Pod], now: Timestamp) -> bool {
     let active = Vec::from_iter(jobs.iter().filter(|job| has_slot(&ObservedJob::new(job, pods, now))));
     let of_project = active.iter().filter(|job| job.metadata.label(DUMP_OF) == Some(namespace));

@@ -96,7 +96,7 @@ impl<'a> Pass<'a> {
     ///
     /// # Errors
     /// A Secret of this name exists, and does not belong to the add-on.
-    pub fn keep_secret(&mut self, name: String, type_: &str, keys: &[(&str, &str)]) -> Result<bool, State> {
+    pub(crate) fn keep_secret(&mut self, name: String, type_: &str, keys: &[(&str, &str)]) -> Result<bool, State> {
         self.keep_marked_secret(name, type_, keys, None)
     }
 

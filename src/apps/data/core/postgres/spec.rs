@@ -11,7 +11,7 @@ use crate::size::{self, MI, Wanted, invalid};
 /// The major version of a database that names none.
 pub const DEFAULT_VERSION: &str = "17";
 /// The size of its disk.
-pub const DEFAULT_STORAGE: &str = "5Gi";
+pub(crate) const DEFAULT_STORAGE: &str = "5Gi";
 /// On a claim or a Cluster: the major version of its data.
 pub(super) const VERSION: &str = "shpyrd.io/postgres-version";
 

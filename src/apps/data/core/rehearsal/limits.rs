@@ -33,7 +33,6 @@ pub(super) fn failure_cause(found: &DatabaseFindings, has_hung: bool) -> Option<
 type Cause = (&'static str, String);
 
 /// An objection for each exceeded limit: lost data first, then names that the live release may miss, then long locks.
-#[doc(hidden)]
 pub fn objections(limits: &RehearsalSettings, databases: &[DatabaseReport], has_live_release: bool) -> Vec<Objection> {
     // If there is a command, the live release runs it next, and its failure holds the new release.
     let is_live_release_untested = has_live_release && limits.command.is_empty();

@@ -67,7 +67,6 @@ pub struct Observed {
 
 impl Observed {
     /// Whether a step can start a pod with the app's code, which needs the Services to verify its isolation.
-    #[doc(hidden)]
     pub fn needs_services(step: Option<RehearsalStep>) -> bool {
         matches!(step, Some(RehearsalStep::Restore | RehearsalStep::Migrate | RehearsalStep::Check))
     }

@@ -15,7 +15,6 @@ pub fn has_slot<'a>(rehearsal: &Rehearsal, all: impl IntoIterator<Item = &'a Reh
 }
 
 /// [`has_slot`], where the rehearsals of previews come after all others.
-#[doc(hidden)]
 pub fn has_slot_among<'a>(
     rehearsal: &Rehearsal,
     all: impl IntoIterator<Item = &'a Rehearsal>,

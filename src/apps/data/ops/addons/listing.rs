@@ -22,7 +22,7 @@ use crate::ops::{failed, instant};
 /// The key in a database's status that says why its list of backups may be out of date.
 pub const WARNING: &str = "backupsWarning";
 /// The key there for the spans of time that it can return to, the oldest first.
-pub const RESTORABLE: &str = "restorable";
+pub(crate) const RESTORABLE: &str = "restorable";
 /// How long the controller may take. It gives up on a location that refuses connections after 8 seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_INTERVAL: Duration = Duration::from_millis(250);

@@ -112,7 +112,7 @@ impl Cursor {
 }
 
 /// The logs of the app's instances.
-pub async fn of_instances<F: Future<Output = Outcome>>(
+pub(crate) async fn of_instances<F: Future<Output = Outcome>>(
     ctx: &Context,
     query: &Query,
     emit: impl Fn(Entry) -> F,

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::AttachParams;
 use serde_json::json;
 
-use super::{CONTAINER, Input, SHELL, create_as, delete, start_error, started};
+use super::{CONTAINER, Input, SHELL, create, delete, start_error, started};
 use crate::data::ops::addons::wake::wake;
 use crate::logs::ops::logs;
 use crate::ops::context::{Context, Failure, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, failed, instant};
@@ -31,7 +31,7 @@ pub(crate) async fn run(
     exec::while_open(socket.closed.clone(), wake(ctx)).await?;
     let mut input = allowed(ctx, input, &socket.output).await;
     loop {
-        let (name, words) = create_as(ctx, release, process, command, input).await?;
+        let (name, words) = create(ctx, release, process, command, input).await?;
         ctx.emit(Event::Notice(format!("Running in pod {name}, release v{}", release.spec.number)));
         let (words, closed) = (exec::sized(words, size), socket.closed.clone());
         let result = exec::while_open(closed, attend(ctx, &name, input, words, socket)).await;

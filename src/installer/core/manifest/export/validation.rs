@@ -68,7 +68,6 @@ fn without_nulls(value: &Value) -> Value {
 }
 
 /// A line for each unknown field and each value of a wrong type, if the profile has patches or own components.
-#[doc(hidden)]
 pub fn schema_faults(rendered: &Rendered) -> Vec<String> {
     if !rendered.objects.iter().any(|object| object.component == STORED_PROFILE) {
         return Vec::new();

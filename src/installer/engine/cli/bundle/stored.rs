@@ -34,14 +34,12 @@ impl StoredCopy {
 
 impl BundleArgs {
     /// These options for a command that looks at what is installed, so that later edits of the files do not count.
-    #[doc(hidden)]
     #[must_use]
-    pub fn as_installed(&self) -> Self {
+    pub(crate) fn as_installed(&self) -> Self {
         Self { stored: StoredCopy { is_preferred: true, ..self.stored.clone() }, ..self.clone() }
     }
 
     /// As [`Self::as_installed`], with a copy that the caller has loaded.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_stored(&self, stored: Option<&StoredProfile>) -> Self {
         let loaded = Arc::new(stored.cloned().map_or_else(OnceLock::new, OnceLock::from));

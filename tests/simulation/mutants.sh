@@ -20,7 +20,7 @@ cd "$(dirname "$0")/../.."
 planners=(
     'farm       bko-farm-core         -          simulation  farm::'
     'apps       bko-apps-core         -          simulation  apps::'
-    'addons     bko-apps-data-core  -          simulation  apps::'
+    'addons     bko-apps-data-core    -          simulation  apps::'
     'delivery   bko-delivery-core     reconcile  simulation  delivery::'
     'sql        bko-sql-core          -          simulation  migrations::'
     'installer  bko-core              plan       it          plans::'

@@ -56,7 +56,7 @@ pub fn find(load: impl Fn(&str) -> Option<io::Result<String>>) -> Vec<(&'static 
 }
 
 fn is_another_tools(app_json: &str) -> bool {
-    serde_json::from_str::<Map<String, Value>>(app_json.trim_start_matches('\u{feff}')).is_ok_and(|keys| {
+    serde_json::from_str::<Map<String, Value>>(app_json).is_ok_and(|keys| {
         let only_describes = keys.keys().all(|key| ["name", "description"].contains(&key.as_str()));
         !only_describes && !KEYS_OF_APP_JSON.iter().any(|key| keys.contains_key(*key))
     })

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_base::json;
+use bko_base::{json, text};
 use sha2::{Digest as _, Sha256};
 
 use crate::project::LONGEST_PROCESS;
@@ -27,7 +27,7 @@ pub struct Procfile {
 /// # Errors
 /// `InvalidProcfile`, with the line.
 pub fn parse(bytes: &[u8]) -> Result<Procfile, Problem> {
-    let (text, mut procfile) = (decode(bytes).replace("\r\n", "\n"), Procfile::default());
+    let (text, mut procfile) = (text::decode_lossy(bytes).replace("\r\n", "\n"), Procfile::default());
     for (line, number) in text.split(['\n', '\r']).map(str::trim).zip(1..) {
         if line.is_empty() || line.starts_with('#') {
             continue;
@@ -85,20 +85,6 @@ pub fn fits(processes: &BTreeMap<String, String>) -> Result<(), Problem> {
             "the commands of the process types total {size} bytes, and the limit is {LONGEST}; move them into scripts"
         ))),
     }
-}
-
-/// What cannot be decoded becomes U+FFFD, which does no harm in a comment.
-fn decode(bytes: &[u8]) -> String {
-    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<_> = rest.chunks(2).map(|pair| pair.try_into().map_or(0xfffd, unit)).collect();
-        String::from_utf16_lossy(&units)
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    };
-    text.trim_start_matches('\u{feff}').to_owned()
 }
 
 fn split(line: &str) -> Result<(&str, &str), String> {

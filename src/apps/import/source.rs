@@ -36,7 +36,6 @@ struct Spelling {
 
 impl Source {
     pub(super) fn parse(file: &str, text: &str) -> Result<Self, String> {
-        let text = text.trim_start_matches('\u{feff}');
         let name = file.rsplit('/').next().unwrap_or(file).to_ascii_lowercase();
         let (mut value, format) = match name.rsplit('.').next() {
             Some("toml") => (toml(file, text)?, Some(Format::Fly)),

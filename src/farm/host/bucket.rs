@@ -37,7 +37,8 @@ pub fn key() -> Result<BucketKey, String> {
 /// The CA of the S3 server in PEM, or nothing.
 #[expect(clippy::disallowed_methods, reason = "shell: reads the file that the user names")]
 pub fn authorities() -> Vec<u8> {
-    variable(CA_BUNDLE).and_then(|file| bko_runtime::file::read(std::path::Path::new(&file)).ok()).unwrap_or_default()
+    let bytes = variable(CA_BUNDLE).and_then(|file| bko_runtime::file::read(std::path::Path::new(&file)).ok());
+    bytes.map(bko_base::text::pem).unwrap_or_default()
 }
 
 /// Flags of the cold cache.

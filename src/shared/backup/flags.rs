@@ -57,6 +57,7 @@ impl S3Flags {
         let ca_bundle = match self.s3_ca_bundle.as_deref().unwrap_or_default() {
             pem if pem.is_empty() || pem.contains("-----BEGIN") => pem.into(),
             file => bko_runtime::file::read(file)
+                .map(bko_base::text::pem)
                 .with_context(|| format!("cannot read the certificate authorities in {file:?}"))?,
         };
         Ok(S3Settings {

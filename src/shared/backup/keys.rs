@@ -90,7 +90,7 @@ impl Identity {
     pub fn parse(text: &str) -> anyhow::Result<Vec<Self>> {
         let hint = format!("pass the file that `{KEYGEN} -o FILE` wrote, without a passphrase");
         let mut identities = Vec::new();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             match line.parse() {
                 Ok(identity) => identities.push(Self(identity)),
                 Err(_) if line.is_empty() || line.starts_with('#') => {}
@@ -110,7 +110,7 @@ impl Identity {
             let mut bytes = Vec::new();
             input.take(LONGEST + 1).read_to_end(&mut bytes)?;
             ensure!(bytes.len() as u64 <= LONGEST, "the file is larger than 1 MiB");
-            Self::parse(&String::from_utf8_lossy(&bytes))
+            Self::parse(&bko_base::text::decode_lossy(&bytes))
         };
         ensure!(
             !path.to_string_lossy().contains("AGE-SECRET-KEY-"),

@@ -38,6 +38,15 @@ fn keys_are_read_as_age_keygen_writes_them_and_never_quoted() {
     assert!(Identity::parse(&public).unwrap_err().to_string().contains("line 1 is a public key"));
 }
 
+#[test]
+fn a_key_file_that_powershell_has_written_is_read() {
+    let (file, text) = (tempfile::NamedTempFile::new().unwrap(), format!("\u{feff}{}\r\n", key().expose()));
+    for bytes in [text.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.into_bytes()] {
+        fs::write(file.path(), bytes).unwrap();
+        assert_eq!(Identity::read(file.path()).unwrap()[0].expose(), key().expose());
+    }
+}
+
 #[tokio::test]
 async fn entries_of_every_size_come_back() {
     let (folder, long) = (tempfile::tempdir().unwrap(), format!("{}/x", "d".repeat(200)));

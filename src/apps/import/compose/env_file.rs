@@ -14,7 +14,7 @@ pub(super) struct Assignment {
 /// With `is_raw`, as with `format: raw`, a value is the rest of its line.
 pub(super) fn parse(bytes: &[u8], is_raw: bool) -> Result<Vec<Assignment>, String> {
     // Compose takes any bytes in a comment. Elsewhere, the character that replaces them is refused below.
-    let (text, ..) = encoding_rs::UTF_8.decode(bytes);
+    let text = bko_base::text::decode_lossy(bytes);
     let (mut rest, mut line, mut all) = (&*text, 1, Vec::new());
     loop {
         let start = rest.trim_start();

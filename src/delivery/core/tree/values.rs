@@ -47,7 +47,7 @@ pub fn with_pin(path: &str, text: &str, wanted: &Pin) -> Result<String, Fault> {
 
 /// The values, with merge keys resolved as Helm resolves them.
 pub(super) fn parse(path: &str, text: &str) -> Result<(Map<String, Value>, Document), Fault> {
-    let (mut values, document) = document::parse_mapping(path, text.trim_start_matches(MARK))?;
+    let (mut values, document) = document::parse_mapping(path, text)?;
     merge(&mut values);
     Ok((values, document))
 }

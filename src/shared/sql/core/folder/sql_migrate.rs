@@ -18,7 +18,7 @@ const UNNUMBERED: u64 = 4 * WIDE;
 /// Whether a file has sql-migrate's Up marker.
 pub(super) fn is_marked(path: &str, read: &Read<'_>) -> bool {
     let is_marker = |line: &str| line.split_whitespace().take(3).eq(["--", "+migrate", "Up"]);
-    read(path).is_some_and(|text| text.trim_start_matches('\u{feff}').lines().any(is_marker))
+    read(path).is_some_and(|text| text.lines().any(is_marker))
 }
 
 /// The wide order of the file that follows the order `last`, if there is room for one.

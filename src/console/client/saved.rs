@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use bko_base::text;
+use bko_base::{pem, text};
 use serde::{Deserialize, Serialize};
 
 use crate::Outcome;
@@ -68,12 +68,10 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 
 /// The certificates in a file, without a key that may stand beside them.
 pub(crate) fn authorities(file: &Path) -> Outcome<String> {
-    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-    const END: &str = "-----END CERTIFICATE-----";
     let bytes = bko_runtime::file::read(file).map_err(|error| usage(format!("cannot read {file:?}: {error}")))?;
-    let pem = String::from_utf8_lossy(&text::pem(bytes)).into_owned();
-    let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
-    let found: String = bodies.map(|(body, _)| format!("{BEGIN}{body}{END}\n")).collect();
+    let blocks = pem::parse(&bytes).ok_or_else(|| usage(format!("{file:?} is damaged or truncated")))?;
+    let certificates = blocks.iter().filter(|block| block.tag() == pem::CERTIFICATE);
+    let found: String = certificates.map(|block| pem::encode(pem::CERTIFICATE, block.contents())).collect();
     if found.is_empty() { Err(usage(format!("{file:?} contains no PEM certificate"))) } else { Ok(found) }
 }
 

@@ -7,7 +7,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`fault`] | small types at the borders |
+//! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`pem`], [`fault`] | small types at the borders |
 //! | [`error`] | what went wrong: reason, message, hint and exit code |
 //! | `json` | conversions between typed values and JSON; internal to this workspace |
 //! | [`mask`] | hides secrets in text |
@@ -38,6 +38,7 @@ pub mod mask;
 pub mod names;
 pub mod network;
 pub mod object;
+pub mod pem;
 pub mod point_in_time;
 pub mod printable;
 pub mod quantity;

@@ -5,6 +5,7 @@
 
 use std::fmt::Display;
 
+use bko_base::pem;
 use bko_core::certificate::key::Key;
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
@@ -19,7 +20,6 @@ use time::OffsetDateTime;
 
 use crate::failure::{Failure, Reason};
 use crate::pair::{self, Pair};
-use crate::pem;
 
 const AUTHORITY_LIFETIME: SignedDuration = SignedDuration::from_hours(3650 * 24);
 const LEAF_LIFETIME: SignedDuration = SignedDuration::from_hours(90 * 24);
@@ -77,7 +77,7 @@ impl Authority {
         let issuer = Issuer::from_ca_cert_der(&pair.chain[0].as_slice().into(), signer).map_err(invalid)?;
         let is_intermediate = |der: &&Vec<u8>| pair::parse(der).is_ok_and(|it| it.subject() != it.issuer());
         let intermediates = pair.chain.iter().filter(is_intermediate);
-        let intermediates = intermediates.map(|der| pem::encode("CERTIFICATE", der)).collect();
+        let intermediates = intermediates.map(|der| pem::encode(pem::CERTIFICATE, der)).collect();
         Ok(Self { pair, issuer, intermediates })
     }
 

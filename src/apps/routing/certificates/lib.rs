@@ -7,7 +7,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | `failure`, `pem`, `pair` | whether a certificate and a key can be served; pure |
+//! | `failure`, `pair` | whether a certificate and a key can be served; pure |
 //! | `authority` | the platform's authority, and what it signs |
 //! | `index`, `record` | who asks for what, and what is told of it; pure |
 //! | `store` | the objects that are read and written |
@@ -22,7 +22,6 @@ mod index;
 mod metrics;
 mod pair;
 mod pass;
-mod pem;
 mod platform;
 mod provided;
 mod record;

@@ -7,6 +7,7 @@ pub(crate) mod names;
 
 use std::sync::Arc;
 
+use bko_base::pem::{self, CERTIFICATE, Pem};
 use jiff::Timestamp;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
@@ -15,12 +16,10 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
 
 use crate::failure::{Failure, Reason};
-use crate::pem::{self, Block};
 
 /// The most bytes that a file with certificates or a key may have.
 pub(crate) const LONGEST_FILE: usize = 64 << 10;
 const LONGEST_CHAIN: usize = 10;
-const CERTIFICATE: &str = "CERTIFICATE";
 const KEY_HINT: &str = "provide the private key that the certificate was requested with";
 
 /// A certificate, and the key that fits it.
@@ -70,7 +69,9 @@ impl Pair {
         } else if key.len() > LONGEST_FILE {
             return Err(too_long(Reason::InvalidKey, "key"));
         }
-        let (first, second) = (pem::blocks(certificate), pem::blocks(key));
+        let damaged_key =
+            || Failure::new(Reason::InvalidKey, "the key is damaged or truncated", "copy the whole file again");
+        let (first, second) = (pem::parse(certificate).ok_or_else(damaged)?, pem::parse(key).ok_or_else(damaged_key)?);
         let ders = certificates(first.iter().chain(&second))?;
         let parsed = ders.iter().map(|der| parse(der)).collect::<Result<Vec<_>, _>>()?;
         let (key, signer) = private_key(second.iter().chain(&first))?;
@@ -134,10 +135,9 @@ fn time(time: ASN1Time) -> Timestamp {
 }
 
 /// Each certificate once.
-fn certificates<'a>(blocks: impl Iterator<Item = &'a Block>) -> Result<Vec<&'a [u8]>, Failure> {
+fn certificates<'a>(blocks: impl Iterator<Item = &'a Pem>) -> Result<Vec<&'a [u8]>, Failure> {
     let mut found = Vec::new();
-    for block in blocks.filter(|block| block.label == CERTIFICATE) {
-        let der = block.der.as_deref().ok_or_else(damaged)?;
+    for der in blocks.filter(|block| block.tag() == CERTIFICATE).map(Pem::contents) {
         if !found.contains(&der) {
             found.push(der);
         }
@@ -164,17 +164,17 @@ pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, Failure> {
 }
 
 /// The first key, in PEM and loaded.
-fn private_key<'a>(mut blocks: impl Iterator<Item = &'a Block>) -> Result<(String, Arc<dyn SigningKey>), Failure> {
+fn private_key<'a>(mut blocks: impl Iterator<Item = &'a Pem>) -> Result<(String, Arc<dyn SigningKey>), Failure> {
     let invalid = |what: &str, hint: &str| Failure::new(Reason::InvalidKey, what, hint);
     let missing = || invalid("no private key found: expected PEM with \"PRIVATE KEY\"", KEY_HINT);
-    let block = blocks.find(|block| block.label.ends_with("PRIVATE KEY")).ok_or_else(missing)?;
-    if block.is_encrypted {
+    let block = blocks.find(|block| block.tag().ends_with("PRIVATE KEY")).ok_or_else(missing)?;
+    if block.tag().starts_with("ENCRYPTED") || block.headers().get("Proc-Type") == Some("4,ENCRYPTED") {
         return Err(invalid("the key is encrypted", "decrypt it with `openssl pkey -in FILE -out NEW`"));
     }
     let unusable = || {
         invalid("the key is damaged or of an unsupported kind", "use RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519")
     };
-    let der = block.der.as_deref().and_then(|der| PrivateKeyDer::try_from(der).ok()).ok_or_else(unusable)?;
+    let der = PrivateKeyDer::try_from(block.contents()).map_err(|_| unusable())?;
     let signer = rustls::crypto::ring::sign::any_supported_type(&der).map_err(|_| unusable())?;
     let label = match der {
         PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",

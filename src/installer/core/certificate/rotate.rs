@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use bko_base::pem;
 use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -144,18 +145,7 @@ fn certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
 }
 
 fn write<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>) -> Vec<u8> {
-    use base64::Engine as _;
-    let mut pem = String::new();
-    for certificate in certificates {
-        let text = base64::engine::general_purpose::STANDARD.encode(certificate);
-        pem.push_str("-----BEGIN CERTIFICATE-----\n");
-        for line in text.as_bytes().chunks(64) {
-            pem.push_str(&String::from_utf8_lossy(line));
-            pem.push('\n');
-        }
-        pem.push_str("-----END CERTIFICATE-----\n");
-    }
-    pem.into_bytes()
+    certificates.flat_map(|der| pem::encode(pem::CERTIFICATE, der).into_bytes()).collect()
 }
 
 impl Stage {

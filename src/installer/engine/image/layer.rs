@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use bko_base::pem;
 use tar::{EntryType, Header};
 
 use super::libraries::Libraries;
@@ -48,19 +47,7 @@ pub(super) fn base() -> Vec<u8> {
 fn authorities() -> Vec<u8> {
     let mut all: Vec<&[u8]> = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().map(AsRef::as_ref).collect();
     all.sort_unstable();
-    let mut pem = String::new();
-    for der in all {
-        pem.push_str("-----BEGIN CERTIFICATE-----\n");
-        let text = STANDARD.encode(der);
-        for (i, c) in text.chars().enumerate() {
-            if i > 0 && i % 64 == 0 {
-                pem.push('\n');
-            }
-            pem.push(c);
-        }
-        pem.push_str("\n-----END CERTIFICATE-----\n");
-    }
-    pem.into_bytes()
+    all.into_iter().flat_map(|der| pem::encode(pem::CERTIFICATE, der).into_bytes()).collect()
 }
 
 /// The layer of a dynamic executable's loader and libraries. It has regular files only, whatever is a link here.

@@ -1,8 +1,7 @@
 //! The options of an application's URL, as libpq takes them. Drivers have options of their own, which libpq refuses,
 //! and name files that only the application has. Pure.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use bko_base::pem;
 
 /// The options of libpq that do not begin with `ssl`. The password is taken out before.
 const KNOWN: [&str; 27] = [
@@ -61,11 +60,7 @@ pub(super) fn translate(pairs: &[&str], has_ca: bool) -> (String, bool) {
 
 /// The public authorities in PEM. The makers' image of PostgreSQL has none.
 pub(super) fn public_authorities() -> String {
-    let block = |der: &[u8]| {
-        let lines = Vec::from_iter(der.chunks(48).map(|line| STANDARD.encode(line))).join("\n");
-        format!("-----BEGIN CERTIFICATE-----\n{lines}\n-----END CERTIFICATE-----\n")
-    };
-    webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().map(|root| block(root.as_ref())).collect()
+    webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().map(|root| pem::encode(pem::CERTIFICATE, root)).collect()
 }
 
 #[cfg(test)]

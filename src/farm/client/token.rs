@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use bko_base::percent;
 use bko_runtime::http_client::{Http, HttpError};
 use http::header::{ACCEPT, AUTHORIZATION, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, StatusCode, Uri};
@@ -155,7 +156,7 @@ fn read(path: &Path) -> Result<String, TokenError> {
 impl Mint {
     async fn fetch(&self, http: &Http) -> Result<String, TokenError> {
         let join = if self.url.contains('?') { '&' } else { '?' };
-        let url = format!("{}{join}audience={}", self.url, percent(&self.audience));
+        let url = format!("{}{join}audience={}", self.url, percent::encode(&self.audience));
         let url: Uri = url.parse().map_err(|_| TokenError::Url)?;
         let mut headers = HeaderMap::new();
         headers.insert(AUTHORIZATION, bearer(self.token.reveal())?);
@@ -179,20 +180,9 @@ fn sensitive(text: &str, what: &'static str) -> Result<HeaderValue, TokenError> 
     Ok(value)
 }
 
-fn percent(text: &str) -> String {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.~".contains(&b);
-    text.bytes().map(|b| if plain(b) { char::from(b).to_string() } else { format!("%{b:02X}") }).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_audience_is_one_parameter() {
-        assert_eq!(percent("buildkit-operator"), "buildkit-operator");
-        assert_eq!(percent("https://a b&c=é"), "https%3A%2F%2Fa%20b%26c%3D%C3%A9");
-    }
 
     #[test]
     fn a_token_with_a_line_break_is_refused_and_not_shown() {

@@ -6,6 +6,7 @@ use std::io::{Read as _, Seek as _};
 use std::path::Path;
 use std::time::Duration;
 
+use bko_base::percent;
 use anyhow::Context as _;
 use bko_base::error::{Problem, failed};
 use bko_engine::cli::exit::{Code, Failure};
@@ -80,7 +81,7 @@ pub async fn accept(layout: &Layout, key: &ProjectKey) -> Result<Accepted, Failu
 
 /// Erases the log of a build, or those of a route.
 pub(crate) async fn erase_log(layout: &Layout, build: &str, because: &str) -> Result<Erased, Failure> {
-    let path = format!("/builds/{build}/erase?because={}", percent_encoded(because));
+    let path = format!("/builds/{build}/erase?because={}", percent::encode(because));
     let answer: Result<Erased, Problem> =
         ask(&layout.control(), Method::POST, &path, PRUNE_TIMEOUT).await.map_err(refused)?;
     answer.map_err(bko_api_client::failure)
@@ -91,16 +92,12 @@ pub(crate) async fn usage(layout: &Layout, query: &UsageQuery) -> Result<Usage, 
     let parameters = [
         query.since.map(|month| format!("since={month}")),
         query.until.map(|month| format!("until={month}")),
-        query.repo.as_deref().map(|repo| format!("repo={}", percent_encoded(repo))),
+        query.repo.as_deref().map(|repo| format!("repo={}", percent::encode(repo))),
     ];
     let path = format!("/history/usage?{}", Vec::from_iter(parameters.into_iter().flatten()).join("&"));
     let answer: Result<Usage, Problem> =
         ask(&layout.control(), Method::GET, &path, CONTROL_TIMEOUT).await.map_err(refused)?;
     answer.map_err(bko_api_client::failure)
-}
-
-fn percent_encoded(text: &str) -> String {
-    String::from_iter(text.bytes().map(|byte| format!("%{byte:02x}")))
 }
 
 /// Empties a project's cache.

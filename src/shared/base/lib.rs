@@ -7,7 +7,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`pem`], [`fault`] | small types at the borders |
+//! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`pem`], [`percent`], [`fault`] | small types at the borders |
 //! | [`error`] | what went wrong: reason, message, hint and exit code |
 //! | `json` | conversions between typed values and JSON; internal to this workspace |
 //! | [`mask`] | hides secrets in text |
@@ -39,6 +39,7 @@ pub mod names;
 pub mod network;
 pub mod object;
 pub mod pem;
+pub mod percent;
 pub mod point_in_time;
 pub mod printable;
 pub mod quantity;

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 
+use bko_base::percent::encode;
 use super::Problem;
-use super::settings::{self, CONNECTION_STRING, SecretData, Settings, encode, is_key};
+use super::settings::{self, CONNECTION_STRING, SecretData, Settings, is_key};
 use crate::api::Store;
 
 /// The connectors that have a DSN of their own form.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use bko_base::percent;
 
 use super::Problem;
 use crate::api::Store;
@@ -20,13 +20,6 @@ pub(super) const CONNECTION_STRING: &str = "connection_string";
 /// Bytes of all filled settings. A key that is named many times must not fill the server's memory, and Linux starts
 /// no program with a variable of more than 128 KiB.
 const LIMIT: usize = 40 << 10;
-
-/// All but the unreserved characters of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-
-pub(super) fn encode(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED).to_string()
-}
 
 /// The Secret that a store reads, unless none of its settings names a key.
 pub fn secret_name(store: &Store) -> Option<&str> {
@@ -65,7 +58,7 @@ impl Filler<'_> {
             })?;
             let value = self.value(setting, key)?;
             self.spend(value.len())?;
-            filled += &if in_url { encode(&value) } else { value };
+            filled += &if in_url { percent::encode(&value) } else { value };
             rest = after;
         }
         filled += rest;

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::percent;
 use jiff::Timestamp;
 use ring::hmac;
 use sha2::{Digest, Sha256};
@@ -56,11 +57,7 @@ impl Signer<'_> {
 
 /// A query or a form, encoded as a signature needs it. The fields must be sorted by name.
 pub fn form(fields: &[(&str, &str)]) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    let field = |(name, value): &(&str, &str)| format!("{name}={}", value.bytes().map(encode).collect::<String>());
+    let field = |(name, value): &(&str, &str)| format!("{name}={}", percent::encode(value));
     fields.iter().map(field).collect::<Vec<_>>().join("&")
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use bko_base::percent;
 use bko_base::network::Networks;
 use http::Uri;
 
@@ -54,7 +55,7 @@ impl Proxy {
         let uri: Uri = format!("http://{address}").parse().map_err(|_| NO_URL)?;
         let (host, port) = host_and_port(&uri).ok_or(NO_URL)?;
         let login = login.map(|login| login.split_once(':').unwrap_or((login, "")));
-        let login = login.map(|(user, password)| (unescaped(user), unescaped(password)));
+        let login = login.map(|(user, password)| (percent::decode(user), percent::decode(password)));
         Ok(Self { protocol, address: format!("{host}:{}", port.unwrap_or(usual_port)), login, origin })
     }
 
@@ -100,18 +101,6 @@ pub(super) fn host_and_port(uri: &Uri) -> Option<(&str, Option<u16>)> {
 /// The port that a server is dialled at.
 pub(super) fn port(server: &Uri) -> u16 {
     server.port_u16().unwrap_or(if server.scheme_str() == Some("https") { 443 } else { 80 })
-}
-
-fn unescaped(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        match part.split_at_checked(2).and_then(|(code, rest)| Some((hex::decode(code).ok()?, rest))) {
-            Some((byte, rest)) => bytes.extend(byte.into_iter().chain(rest.bytes())),
-            None => bytes.extend(format!("%{part}").bytes()),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Whether a server is this machine, or among the exceptions. Names are not resolved for that.

@@ -1,8 +1,8 @@
 //! Masks known secrets and whatever looks like one, and searches the result again. Pure.
 
 use std::collections::{BTreeSet, HashMap};
-use std::fmt::Write as _;
 
+use bko_base::percent;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use bko_base::mask::{self, Masker};
@@ -93,23 +93,11 @@ fn parts(mut line: &str) -> Vec<&str> {
 
 /// A secret as it is, and as URLs and JSON spell it. A `Masker` adds the standard Base64 form by itself.
 fn forms(secret: &str) -> BTreeSet<String> {
-    let (in_url, in_json) = (percent_encoded(secret), Value::from(secret).to_string());
+    let (in_url, in_json) = (percent::encode(secret), Value::from(secret).to_string());
     let in_json = in_json[1..in_json.len() - 1].to_owned();
     let mut forms = BTreeSet::from([secret.to_owned(), in_url.replace("%20", "+"), in_url, in_json]);
     forms.extend(Some(URL_SAFE_NO_PAD.encode(secret)).filter(|encoded| encoded.contains(['-', '_'])));
     forms
-}
-
-fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(byte.into());
-        } else {
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use bko_base::fault::Fault;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use crate::manifest::image::is_digest;
+pub(crate) use bko_base::value::syntax::is_digest;
 pub use crate::manifest::image::tag;
 use crate::manifest::{Connector, DataSet, Files, Migration, Transform};
 pub use allowance::Allowance;

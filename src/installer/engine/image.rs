@@ -23,6 +23,7 @@ use std::path::{Path, PathBuf};
 
 use bko_base::VERSION;
 use bko_base::arch::Arch;
+use bko_registry::Digest;
 use serde::Serialize;
 
 use crate::sha256::Sha256;
@@ -243,8 +244,7 @@ struct Executable {
     file: File,
     executable_digest: [u8; 32],
     layer: ExecutableLayer,
-    /// Digest of the layer, hexadecimal.
-    layer_digest: String,
+    layer_digest: Digest,
     /// The layer of its loader and libraries, unless it is static.
     libraries: Option<Vec<u8>>,
 }
@@ -285,7 +285,7 @@ fn open(platform: &Platform) -> Result<Executable, ImageError> {
         file,
         executable_digest: executable_hash.finalize(),
         layer,
-        layer_digest: hex::encode(layer_hash.finalize()),
+        layer_digest: Digest::from_hash(&layer_hash.finalize()),
         libraries,
         path,
     })

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
 use bko_base::printable;
+use bko_base::value::syntax::{is_digest, is_tag, split_image};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +36,8 @@ impl Digest {
         Self::from_hash(digest(&SHA256, bytes).as_ref())
     }
 
-    pub(crate) fn from_hash(hash: &[u8]) -> Self {
+    /// The digest with this SHA-256 hash.
+    pub fn from_hash(hash: &[u8]) -> Self {
         Self(format!("sha256:{}", hex::encode(hash)))
     }
 
@@ -54,9 +56,7 @@ impl FromStr for Digest {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let hex = text.strip_prefix("sha256:").unwrap_or_default();
-        let valid = hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        valid.then(|| Self(text.to_owned())).ok_or_else(|| refuse(text, "digest: expected sha256: and 64 digits"))
+        is_digest(text).then(|| Self(text.to_owned())).ok_or_else(|| refuse(text, "digest: expected sha256: and 64 digits"))
     }
 }
 
@@ -108,8 +108,7 @@ impl Repository {
     /// # Errors
     /// The tag is not valid.
     pub fn tagged(&self, tag: &str) -> Result<Reference, ParseError> {
-        let characters = tag.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte));
-        if !characters || !(1..=128).contains(&tag.len()) || tag.starts_with(['.', '-']) {
+        if !is_tag(tag) {
             return Err(refuse(tag, "tag: expected up to 128 letters, digits, \"_\", \".\" and \"-\""));
         }
         Ok(Reference { repository: self.clone(), tag: Some(tag.to_owned()), digest: None })
@@ -172,13 +171,11 @@ impl FromStr for Reference {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let (name, digest) = match text.split_once('@') {
-            Some((name, digest)) => (name, Some(digest.parse()?)),
-            None => (text, None),
-        };
-        match name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')) {
-            Some((name, tag)) => Ok(Self { digest, ..name.parse::<Repository>()?.tagged(tag)? }),
-            None => Ok(Self { repository: name.parse()?, tag: None, digest }),
+        let (name, tag, digest) = split_image(text);
+        let (digest, repository) = (digest.map(str::parse).transpose()?, name.parse::<Repository>()?);
+        match tag {
+            Some(tag) => Ok(Self { digest, ..repository.tagged(tag)? }),
+            None => Ok(Self { repository, tag: None, digest }),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! One unprivileged container, and why a pod does not run.
 
+use bko_base::value::syntax::is_digest;
 use bko_base::readiness::{self, Trouble};
 use k8s_openapi::api::core::v1::{
     Capabilities, Container, ContainerStateTerminated, EnvVar, LocalObjectReference, Pod, PodSecurityContext, PodSpec,
@@ -19,9 +20,8 @@ impl std::str::FromStr for Image {
     type Err = Unpinned;
 
     fn from_str(text: &str) -> Result<Self, Unpinned> {
-        let is_digest = |hex: &str| hex.len() == 64 && hex.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
-        match text.split_once("@sha256:") {
-            Some((name, hex)) if !name.is_empty() && is_digest(hex) => Ok(Self(text.to_owned())),
+        match text.split_once('@') {
+            Some((name, digest)) if !name.is_empty() && is_digest(digest) => Ok(Self(text.to_owned())),
             _ => Err(Unpinned(text.to_owned())),
         }
     }

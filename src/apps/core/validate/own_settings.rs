@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::value::syntax::{is_digest, split_image};
 use bko_base::{dns, printable};
 
 use super::{value, variable};
@@ -68,17 +69,12 @@ pub(super) fn check(process: &Process) -> Result<(), String> {
 }
 
 fn is_image(reference: &str) -> bool {
-    let (name, digest) = reference.split_once('@').map_or((reference, None), |(name, digest)| (name, Some(digest)));
-    let is_digest = |digest: &str| {
-        let digits = digest.strip_prefix("sha256:").unwrap_or_default();
-        digits.len() == 64 && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
-    };
-    let (name, tag) = name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((name, "latest"));
+    let (name, tag, digest) = split_image(reference);
     let (host, path) =
         name.split_once('/').filter(|(host, _)| host.contains(['.', ':'])).unwrap_or(("localhost", name));
     reference.len() <= LONGEST_IMAGE
         && digest.is_none_or(is_digest)
-        && is_word(tag, "_.-")
+        && tag.is_none_or(|tag| is_word(tag, "_.-"))
         && is_word(host, ".-:[]")
         && path.split('/').all(|part| is_word(part, "_.-") && !part.contains(char::is_uppercase))
 }

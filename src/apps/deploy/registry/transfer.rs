@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bko_base::value::syntax::is_tag;
 use axum::body::{Body, Bytes};
 use axum::extract::{self, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -102,12 +103,6 @@ async fn tag_image(State(volume): Shared, image: TaggedImage, headers: HeaderMap
         set_tag(&volume.data, repository, tag, sha256).map_err(failed)?;
         Ok(StatusCode::CREATED)
     })
-}
-
-/// A tag becomes the name of a folder.
-fn is_tag(tag: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
-    (1..=128).contains(&tag.len()) && tag.bytes().all(is_allowed) && !tag.starts_with(['.', '-'])
 }
 
 async fn download(State(volume): Shared, sha256: Blob, headers: HeaderMap) -> Result<Response, Refusal> {

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use bko_base::value::syntax::is_digest;
 use serde_json::Value;
 
 use super::{DURATION, definitions};
@@ -56,12 +57,11 @@ fn within(path: &str, value: &Value, schema: &Value, faults: &mut Vec<(String, S
 
 /// What a text should be, if it does not match a pattern of ours.
 fn wanted(pattern: &str, text: &str) -> Option<&'static str> {
-    let is_hash = |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     let (matches, wanted) = match pattern {
         DURATION => (is_duration(text), "the units h, m, s or ms, as in 1h30m"),
         "^HTTPS?$" => (["HTTP", "HTTPS"].contains(&text), "HTTP or HTTPS"),
         "^(sha256:[0-9a-f]{64})?$" => {
-            (text.is_empty() || text.strip_prefix("sha256:").is_some_and(is_hash), "sha256: and 64 hex digits")
+            (text.is_empty() || is_digest(text), "sha256: and 64 hex digits")
         }
         _ => return None,
     };

@@ -1,5 +1,6 @@
 //! The variables in the name of an image. Pure.
 
+use bko_base::value::syntax::is_digest;
 use bko_base::value::did_you_mean;
 
 /// Fills in `${VERSION}` and `${REGISTRY}`.
@@ -39,10 +40,4 @@ pub(crate) fn is_name(text: &str) -> bool {
 /// The tag of a version. Tags cannot have a `+`.
 pub fn tag(version: &str) -> String {
     version.replace('+', "_")
-}
-
-/// Whether a text is `sha256:` and 64 hex digits.
-pub(crate) fn is_digest(text: &str) -> bool {
-    let is_hash = |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    text.strip_prefix("sha256:").is_some_and(is_hash)
 }

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 
 use bko_base::VERSION;
 use bko_base::arch::Arch;
+use bko_registry::{Descriptor, Digest, IMAGE_INDEX, IMAGE_MANIFEST, Manifest};
 use serde::Serialize;
 use tar::EntryType;
 
@@ -13,45 +14,24 @@ use super::layer::{self, CERTIFICATES, LIBRARIES};
 use super::{ENTRYPOINT, Executable, ImageError, USER, copy};
 use crate::sha256::Sha256;
 
-const INDEX: &str = "application/vnd.oci.image.index.v1+json";
-const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
 const LAYER: &str = "application/vnd.oci.image.layer.v1.tar";
+const LAYOUT: &[u8] = br#"{"imageLayoutVersion":"1.0.0"}"#;
 const EPOCH: &str = "1970-01-01T00:00:00Z";
 
-#[derive(Clone, Serialize)]
+/// A manifest or an index with `schemaVersion` first. The order of the keys is part of the image's digest.
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Descriptor {
-    media_type: &'static str,
-    digest: String,
-    size: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    platform: Option<PlatformField>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    annotations: BTreeMap<&'static str, String>,
+struct Versioned {
+    schema_version: u8,
+    #[serde(flatten)]
+    manifest: Manifest,
 }
 
-#[derive(Clone, Serialize)]
+#[derive(Serialize)]
 struct PlatformField {
     architecture: Arch,
     os: &'static str,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Index {
-    schema_version: u8,
-    media_type: &'static str,
-    manifests: Vec<Descriptor>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Manifest {
-    schema_version: u8,
-    media_type: &'static str,
-    config: Descriptor,
-    layers: Vec<Descriptor>,
 }
 
 #[derive(Serialize)]
@@ -77,7 +57,7 @@ struct RunConfig {
 #[derive(Serialize)]
 struct RootFs {
     r#type: &'static str,
-    diff_ids: Vec<String>,
+    diff_ids: Vec<Digest>,
 }
 
 #[derive(Serialize)]
@@ -95,12 +75,6 @@ struct DockerImage {
     layers: Vec<String>,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Layout {
-    image_layout_version: &'static str,
-}
-
 pub(super) enum Blob {
     Bytes(Vec<u8>),
     /// The layer of the executable at this place.
@@ -110,10 +84,9 @@ pub(super) enum Blob {
 /// An image whose every digest is known, ready to be written.
 #[derive(Default)]
 pub(super) struct Image {
-    /// By their hexadecimal digests.
-    pub(super) blobs: BTreeMap<String, Blob>,
-    /// Media type and hexadecimal digest of the blobs that are manifests; an index is the last.
-    pub(super) manifests: Vec<(&'static str, String)>,
+    pub(super) blobs: BTreeMap<Digest, Blob>,
+    /// Media type and digest of the blobs that are manifests; an index is the last.
+    pub(super) manifests: Vec<(&'static str, Digest)>,
     index: Vec<u8>,
     docker: Vec<u8>,
     digest: String,
@@ -126,20 +99,20 @@ impl Image {
         let mut manifests = Vec::new();
         let mut docker = Vec::new();
         for (place, executable) in executables.iter().enumerate() {
-            let own = Descriptor::new(LAYER, &executable.layer_digest, executable.layer.size());
+            let own = Descriptor::new(LAYER, executable.layer_digest.clone(), executable.layer.size());
             image.blobs.insert(executable.layer_digest.clone(), Blob::Executable(place));
             let libraries = executable.libraries.clone().map(|layer| image.add(LAYER, layer));
             let layers: Vec<_> = [base.clone()].into_iter().chain(libraries).chain([own]).collect();
             let config = image.add(CONFIG, json(&config(executable, &layers)));
             docker.push(DockerImage {
-                config: config.path(),
+                config: blob_path(&config.digest),
                 // Docker's list allows one image per name: the native one, else the first.
                 repo_tags: Vec::new(),
-                layers: layers.iter().map(Descriptor::path).collect(),
+                layers: layers.iter().map(|layer| blob_path(&layer.digest)).collect(),
             });
-            let manifest = Manifest { schema_version: 2, media_type: MANIFEST, config, layers };
-            let mut descriptor = image.add(MANIFEST, json(&manifest));
-            descriptor.platform = Some(PlatformField { architecture: executable.arch, os: "linux" });
+            let mut descriptor = image.add(IMAGE_MANIFEST, manifest(config, layers));
+            let platform = PlatformField { architecture: executable.arch, os: "linux" };
+            descriptor.platform = Some(bko_base::json::to_value(&platform));
             manifests.push(descriptor);
         }
         let native = super::native_arch();
@@ -147,13 +120,13 @@ impl Image {
         docker[named].repo_tags.push(reference.to_owned());
         let mut root = match <[Descriptor; 1]>::try_from(manifests) {
             Ok([only]) => only,
-            Err(several) => image.add(INDEX, json(&Index::new(several))),
+            Err(several) => image.add(IMAGE_INDEX, index(several)),
         };
         let tag = reference.rsplit(':').next().unwrap_or_default();
-        root.annotations.insert("io.containerd.image.name", reference.to_owned());
-        root.annotations.insert("org.opencontainers.image.ref.name", tag.to_owned());
-        image.digest = root.digest.clone();
-        image.index = json(&Index::new(vec![root]));
+        root.annotations.insert("io.containerd.image.name".into(), reference.to_owned());
+        root.annotations.insert("org.opencontainers.image.ref.name".into(), tag.to_owned());
+        image.digest = root.digest.to_string();
+        image.index = index(vec![root]);
         image.docker = json(&docker);
         image
     }
@@ -163,28 +136,26 @@ impl Image {
     }
 
     fn add(&mut self, media_type: &'static str, bytes: Vec<u8>) -> Descriptor {
-        let digest = bko_registry::Digest::of(&bytes).hex().to_owned();
-        let descriptor = Descriptor::new(media_type, &digest, bytes.len() as u64);
-        if [MANIFEST, INDEX].contains(&media_type) {
-            self.manifests.push((media_type, digest.clone()));
+        let descriptor = Descriptor::of(media_type, &bytes);
+        if [IMAGE_MANIFEST, IMAGE_INDEX].contains(&media_type) {
+            self.manifests.push((media_type, descriptor.digest.clone()));
         }
-        self.blobs.insert(digest, Blob::Bytes(bytes));
+        self.blobs.insert(descriptor.digest.clone(), Blob::Bytes(bytes));
         descriptor
     }
 
     /// Writes the archive and returns its size.
     pub(super) fn write(&mut self, executables: &mut [Executable], out: &mut dyn Write) -> Result<u64, ImageError> {
         let mut out = Counting { out, written: 0 };
-        let layout = json(&Layout { image_layout_version: "1.0.0" });
         out.folder("blobs/").and_then(|()| out.folder("blobs/sha256/")).map_err(ImageError::Write)?;
         for (digest, blob) in &self.blobs {
-            let path = format!("blobs/sha256/{digest}");
+            let path = blob_path(digest);
             match blob {
                 Blob::Bytes(bytes) => out.file(&path, bytes).map_err(ImageError::Write)?,
                 Blob::Executable(place) => write_executable(&mut executables[*place], &path, &mut out)?,
             }
         }
-        [("index.json", &self.index), ("manifest.json", &self.docker), ("oci-layout", &layout)]
+        [("index.json", &self.index[..]), ("manifest.json", &self.docker[..]), ("oci-layout", LAYOUT)]
             .into_iter()
             .try_for_each(|(path, bytes)| out.file(path, bytes))
             .and_then(|()| out.write_all(&[0; 1024]))
@@ -254,22 +225,19 @@ fn config(executable: &Executable, layers: &[Descriptor]) -> Config {
     }
 }
 
-impl Descriptor {
-    fn new(media_type: &'static str, digest: &str, size: u64) -> Self {
-        let digest = format!("sha256:{digest}");
-        Self { media_type, digest, size, platform: None, annotations: BTreeMap::new() }
-    }
-
-    /// Where its blob is in the archive.
-    fn path(&self) -> String {
-        format!("blobs/{}", self.digest.replace(':', "/"))
-    }
+/// Where a blob is in the archive.
+fn blob_path(digest: &Digest) -> String {
+    format!("blobs/sha256/{}", digest.hex())
 }
 
-impl Index {
-    fn new(manifests: Vec<Descriptor>) -> Self {
-        Self { schema_version: 2, media_type: INDEX, manifests }
-    }
+fn manifest(config: Descriptor, layers: Vec<Descriptor>) -> Vec<u8> {
+    let manifest = Manifest { media_type: Some(IMAGE_MANIFEST.into()), config: Some(config), layers, ..Manifest::default() };
+    json(&Versioned { schema_version: 2, manifest })
+}
+
+fn index(manifests: Vec<Descriptor>) -> Vec<u8> {
+    let manifest = Manifest { media_type: Some(IMAGE_INDEX.into()), manifests, ..Manifest::default() };
+    json(&Versioned { schema_version: 2, manifest })
 }
 
 /// JSON of our own types: text keys and plain values, which always serialise.
@@ -313,5 +281,20 @@ impl Write for Counting<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manifests_have_their_keys_in_the_order_that_published_digests_cover() {
+        let blob = Descriptor::of("t", b"");
+        let entry = format!(r#"{{"mediaType":"t","digest":"{}","size":0}}"#, blob.digest);
+        let want = format!(r#"{{"schemaVersion":2,"mediaType":"{IMAGE_MANIFEST}","config":{entry},"layers":[{entry}]}}"#);
+        assert_eq!(manifest(blob.clone(), vec![blob.clone()]), want.as_bytes());
+        let want = format!(r#"{{"schemaVersion":2,"mediaType":"{IMAGE_INDEX}","manifests":[{entry}]}}"#);
+        assert_eq!(index(vec![blob]), want.as_bytes());
     }
 }

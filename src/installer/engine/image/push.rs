@@ -27,7 +27,7 @@ pub enum PushError {
 }
 
 impl PushError {
-    /// How to mend it, where there is a way.
+    /// How to fix the error, if there is a known way.
     pub fn hint(&self) -> Option<String> {
         let (host, source) = match self {
             Self::Image(error) => return error.hint(),
@@ -112,10 +112,9 @@ impl Destination<'_> {
 
     /// Uploads layers and configurations.
     async fn put_layers(&self, image: &Image, executables: &mut [Executable]) -> Result<(), PushError> {
-        let is_manifest = |hex: &String| image.manifests.iter().any(|(_, manifest)| manifest == hex);
-        for (hex, blob) in image.blobs.iter().filter(|(hex, _)| !is_manifest(hex)) {
-            let digest = Digest::try_from(format!("sha256:{hex}")).map_err(|error| self.failed(error.into()))?;
-            let descriptor = Descriptor::new("application/octet-stream", digest, size(blob, executables));
+        let is_manifest = |digest: &Digest| image.manifests.iter().any(|(_, manifest)| manifest == digest);
+        for (digest, blob) in image.blobs.iter().filter(|(digest, _)| !is_manifest(digest)) {
+            let descriptor = Descriptor::new("application/octet-stream", digest.clone(), size(blob, executables));
             let mut file;
             let content = match blob {
                 Blob::Bytes(bytes) => bko_registry::Blob::Bytes(bytes.clone().into()),
@@ -132,9 +131,9 @@ impl Destination<'_> {
 
     /// Writes the manifests, and the last of them under the tag.
     async fn put_manifests(&self, image: &Image, tag: &str) -> Result<(), bko_registry::Error> {
-        for (media_type, hex) in &image.manifests {
-            let Some(Blob::Bytes(bytes)) = image.blobs.get(hex) else { continue };
-            let tag = image.digest().ends_with(hex.as_str()).then_some(tag);
+        for (media_type, digest) in &image.manifests {
+            let Some(Blob::Bytes(bytes)) = image.blobs.get(digest) else { continue };
+            let tag = (image.digest() == digest.as_str()).then_some(tag);
             self.client.put_manifest(self.repository, tag, media_type, bytes.clone().into()).await?;
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Names of images, in full. Pure.
 
-use bko_base::dns;
+use bko_base::value::syntax::split_image;
+use bko_registry::Reference;
 
 /// Why a text names no image.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
@@ -24,43 +25,13 @@ pub(crate) enum ReferenceError {
 /// # Errors
 /// No tag, a digest, or a malformed name.
 pub(crate) fn normalize_reference(reference: &str) -> Result<String, ReferenceError> {
-    if reference.contains('@') {
-        return Err(ReferenceError::Digest(reference.to_owned()));
-    }
-    let slash = reference.rfind('/').map_or(0, |at| at + 1);
-    let colon = reference[slash..].find(':').ok_or_else(|| ReferenceError::TagMissing(reference.to_owned()))?;
-    let (name, tag) = (&reference[..slash + colon], &reference[slash + colon + 1..]);
-    let (host, path) = match name.split_once('/') {
-        Some((host, path)) if host.contains(['.', ':']) || host == "localhost" => (host, path.to_owned()),
-        Some(_) => ("docker.io", name.to_owned()),
-        None => ("docker.io", format!("library/{name}")),
+    let error = match (split_image(reference), reference.parse::<Reference>()) {
+        ((_, _, Some(_)), _) => ReferenceError::Digest,
+        ((_, None, _), _) => ReferenceError::TagMissing,
+        (_, Err(_)) => ReferenceError::Malformed,
+        (_, Ok(complete)) => return Ok(complete.to_string()),
     };
-    if is_host(host) && path.split('/').all(is_component) && is_tag(tag) {
-        Ok(format!("{host}/{path}:{tag}"))
-    } else {
-        Err(ReferenceError::Malformed(reference.to_owned()))
-    }
-}
-
-fn is_host(host: &str) -> bool {
-    let (name, port) = host.rsplit_once(':').unwrap_or((host, "1"));
-    dns::is_registry_host(name) && port.parse::<u16>().is_ok()
-}
-
-/// Lower case and digits, with single separators in between.
-fn is_component(component: &str) -> bool {
-    let alphanumeric = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-    let bytes = component.as_bytes();
-    bytes.first().is_some_and(|b| alphanumeric(*b))
-        && bytes.last().is_some_and(|b| alphanumeric(*b))
-        && bytes.iter().all(|b| alphanumeric(*b) || matches!(b, b'.' | b'_' | b'-'))
-        && !["..", "._", "_.", "-.", ".-", "___"].iter().any(|pair| component.contains(pair))
-}
-
-fn is_tag(tag: &str) -> bool {
-    (1..=128).contains(&tag.len())
-        && tag.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))
-        && !tag.starts_with(['.', '-'])
+    Err(error(reference.to_owned()))
 }
 
 #[cfg(test)]
@@ -71,6 +42,7 @@ mod tests {
     fn references_are_completed_or_refused() {
         for (input, want) in [
             ("bko:1", "docker.io/library/bko:1"),
+            ("docker.io/bko:1", "docker.io/library/bko:1"),
             ("acme/bko:1", "docker.io/acme/bko:1"),
             ("localhost/bko:1", "localhost/bko:1"),
             ("localhost:5000/a/b_c.d-e:V1.2_x", "localhost:5000/a/b_c.d-e:V1.2_x"),

@@ -36,17 +36,18 @@ pub enum ImageProblem {
     Unpinned,
 }
 
+/// The name, tag and digest of `NAME[:TAG][@DIGEST]`, unchecked.
+pub fn split_image(text: &str) -> (&str, Option<&str>, Option<&str>) {
+    let (tagged, digest) = text.split_once('@').map_or((text, None), |(tagged, digest)| (tagged, Some(digest)));
+    match tagged.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')) {
+        Some((name, tag)) => (name, Some(tag), digest),
+        None => (tagged, None, digest),
+    }
+}
+
 /// Whether an image reference is well formed and pinned.
 pub fn image(text: &str) -> Result<(), ImageProblem> {
-    let (rest, digest) = match text.split_once('@') {
-        Some((rest, digest)) => (rest, Some(digest)),
-        None => (text, None),
-    };
-    let name_at = rest.rfind('/').map_or(0, |slash| slash + 1);
-    let (path, tag) = match rest[name_at..].find(':') {
-        Some(colon) => (&rest[..name_at + colon], Some(&rest[name_at + colon + 1..])),
-        None => (rest, None),
-    };
+    let (path, tag, digest) = split_image(text);
     if !is_image_path(path) || !tag.is_none_or(is_tag) || !digest.is_none_or(is_digest) {
         return Err(ImageProblem::Malformed);
     }
@@ -105,13 +106,15 @@ pub fn relocated(image: &str, registry: &str) -> String {
     format!("{registry}/{path}")
 }
 
-fn is_tag(tag: &str) -> bool {
+/// Whether a text is a valid tag of an image.
+pub fn is_tag(tag: &str) -> bool {
     (1..=128).contains(&tag.len())
         && tag.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
         && !tag.starts_with(['-', '.'])
 }
 
-fn is_digest(digest: &str) -> bool {
+/// Whether a text is `sha256:` and 64 hexadecimal digits in lower case.
+pub fn is_digest(digest: &str) -> bool {
     digest
         .strip_prefix("sha256:")
         .is_some_and(|hex| hex.len() == 64 && hex.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')))

@@ -7,7 +7,7 @@
     reason = "a test reads its fixtures, and fails by panicking"
 )]
 
-use bko_core::readiness::{Around, Pin, State, assess_among, culprit};
+use bko_core::readiness::{Around, Pin, State, assess, culprit};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -51,7 +51,7 @@ fn run(file: &str, text: &str) {
             Pin { uid: case.uid, generation: case.generation, failing_since: case.failing_since, ..Pin::default() };
         let sets: Vec<&Value> = case.sets.iter().collect();
         let around = Around { sets: &sets, failed_again: case.failed_again };
-        let state = assess_among(case.object.as_ref(), &pin, None, around);
+        let state = assess(case.object.as_ref(), &pin, None, around);
         let expected = match case.expect {
             Expect::Ready(true) => State::Ready,
             Expect::Ready(false) => panic!("{file}: {}: say why it is not ready", case.name),

@@ -5,7 +5,7 @@ use bko_apps_core::bindings::AddonKind::Postgres;
 use bko_apps_data_core::postgres;
 use bko_base::error::failed;
 use bko_base::json;
-use bko_base::readiness::{Pin, State, assess};
+use bko_base::readiness::{Around, Pin, State, assess};
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts;
 use futures::future::try_join_all;
@@ -38,7 +38,7 @@ async fn hold(app: &App<'_>) -> Outcome<String> {
     api::create(&trial.client, &pods, &json::to_value(&stranger(&app.image, &web))).await?;
     let stranger = persist(trial.args.timeout, async || {
         let pod = api::get(&trial.client, &format!("{pods}/{STRANGER}")).await?.object::<Pod>()?;
-        match assess(pod.as_ref().map(json::to_value).as_ref(), &Pin::default()) {
+        match assess(pod.as_ref().map(json::to_value).as_ref(), &Pin::default(), None, Around::default()) {
             State::Ready => Ok(pod.unwrap_or_default()),
             State::Pending(why) | State::Failed(why) => Err(failed(format!("pod {STRANGER}: {why}"))),
         }

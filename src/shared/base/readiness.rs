@@ -72,19 +72,8 @@ pub fn is_optional(group: &str, kind: &str) -> bool {
     group.is_empty() && matches!(kind, "Service" | "PersistentVolumeClaim")
 }
 
-/// Judges one object. `None` is an object that does not exist.
-pub fn assess(object: Option<&Value>, pin: &Pin) -> State {
-    assess_declared(object, pin, None)
-}
-
-/// Judges one object, by what its component declares where the kind has no
-/// rule of its own.
-pub fn assess_declared(object: Option<&Value>, pin: &Pin, declared: Option<&Declared>) -> State {
-    assess_among(object, pin, declared, Around::default())
-}
-
-/// Judges one object with what is around it.
-pub fn assess_among(object: Option<&Value>, pin: &Pin, declared: Option<&Declared>, around: Around<'_>) -> State {
+/// Judges one object; `None` is an object that does not exist. `declared` applies if its kind has no rule of its own.
+pub fn assess(object: Option<&Value>, pin: &Pin, declared: Option<&Declared>, around: Around<'_>) -> State {
     let Some(object) = object else {
         return match pin.uid {
             Some(_) => State::Failed("was deleted".into()),

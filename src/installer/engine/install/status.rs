@@ -167,7 +167,7 @@ pub(crate) async fn pending(
 ) -> Option<ObjectStatus> {
     let declared = wait::declared(policies, &object.component, &object.id);
     let (State::Pending(mut why) | State::Failed(mut why)) =
-        readiness::assess_declared(live, &Pin::default(), declared)
+        readiness::assess(live, &Pin::default(), declared, readiness::Around::default())
     else {
         return None;
     };

@@ -52,7 +52,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::readiness::assess;
+    use crate::readiness::{Around, assess};
 
     fn object(kind: &str, api_version: &str, condition: &Value) -> Value {
         json!({"apiVersion": api_version, "kind": kind, "metadata": {"uid": "u", "generation": 2},
@@ -77,7 +77,7 @@ mod tests {
                 "message": "m", "lastTransitionTime": at(minute)});
             object("Job", "batch/v1", &condition)
         };
-        let failed = |before: &Value, now: &Value| matches!(assess(Some(now), &Pin::of(before)), State::Failed(_));
+        let failed = |before: &Value, now: &Value| matches!(assess(Some(now), &Pin::of(before), None, Around::default()), State::Failed(_));
         for (what, before, now, fails) in [
             ("late since before", late(5), late(5), false),
             ("late again", late(5), late(9), true),
@@ -87,7 +87,7 @@ mod tests {
         ] {
             assert_eq!(failed(&before, &now), fails, "{what}");
         }
-        let State::Pending(why) = assess(Some(&late(5)), &Pin::of(&late(5))) else { panic!("it failed") };
+        let State::Pending(why) = assess(Some(&late(5)), &Pin::of(&late(5)), None, Around::default()) else { panic!("it failed") };
         assert!(why.contains("ProgressDeadlineExceeded") && why.contains("before this run"), "{why}");
     }
 }

@@ -62,7 +62,7 @@ async fn follow(cluster: &Cluster, group: &mut BTreeMap<&str, Waiting<'_>>) {
                 let name = Live(&object).name().unwrap_or_default();
                 let Some((&name, (applied, declared))) = group.get_key_value(name) else { continue };
                 listed.insert(name);
-                match readiness::assess_declared(Some(&object), &applied.pin, *declared) {
+                match readiness::assess(Some(&object), &applied.pin, *declared, readiness::Around::default()) {
                     State::Ready => {
                         group.remove(name);
                         until = super::super::request::now() + STALLED_AFTER;

@@ -131,7 +131,7 @@ impl<'a> Follow<'a> {
         let sets: Vec<&Value> = self.sets.values().collect();
         let failed_again = matches!(self.failures, Failures::Counted { more: true, .. });
         let around = Around { sets: &sets, failed_again };
-        let state = readiness::assess_among(self.object.as_ref(), &self.pin, self.declared.as_ref(), around);
+        let state = readiness::assess(self.object.as_ref(), &self.pin, self.declared.as_ref(), around);
         if state == State::Ready || !self.is_seen() {
             return (state, None);
         }

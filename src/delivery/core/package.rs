@@ -13,10 +13,10 @@ use std::collections::BTreeSet;
 use bko_base::fault::Fault;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use bko_base::value::syntax::is_digest;
 pub use crate::manifest::image::tag;
 use crate::manifest::{Connector, DataSet, Files, Migration, Transform};
 pub use allowance::Allowance;
+pub(crate) use bko_base::value::syntax::is_digest;
 pub use envelope::{Blob, Config, Envelope, Sealed, Stamp, seal};
 pub use read::Unpacker;
 

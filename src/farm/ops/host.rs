@@ -6,9 +6,9 @@ use std::io::{Read as _, Seek as _};
 use std::path::Path;
 use std::time::Duration;
 
-use bko_base::percent;
 use anyhow::Context as _;
 use bko_base::error::{Problem, failed};
+use bko_base::percent;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};

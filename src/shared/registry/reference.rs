@@ -56,7 +56,9 @@ impl FromStr for Digest {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        is_digest(text).then(|| Self(text.to_owned())).ok_or_else(|| refuse(text, "digest: expected sha256: and 64 digits"))
+        is_digest(text)
+            .then(|| Self(text.to_owned()))
+            .ok_or_else(|| refuse(text, "digest: expected sha256: and 64 digits"))
     }
 }
 

@@ -1,7 +1,7 @@
 //! One unprivileged container, and why a pod does not run.
 
-use bko_base::value::syntax::is_digest;
 use bko_base::readiness::{self, Trouble};
+use bko_base::value::syntax::is_digest;
 use k8s_openapi::api::core::v1::{
     Capabilities, Container, ContainerStateTerminated, EnvVar, LocalObjectReference, Pod, PodSecurityContext, PodSpec,
     Probe, ResourceRequirements, SeccompProfile, SecurityContext,

@@ -7,7 +7,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bko_base::value::syntax::is_tag;
 use axum::body::{Body, Bytes};
 use axum::extract::{self, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -15,6 +14,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, put};
 use axum::{Json, Router};
 use bko_apps_core::project::User;
+use bko_base::value::syntax::is_tag;
 use tokio::fs::File;
 use tokio::sync::Mutex;
 use tokio::task::block_in_place;

@@ -1,7 +1,7 @@
 //! The text of a `.env` file → variables. No message repeats a part of a value. Pure.
 //!
-//! The library gets one assignment at a time, since it tells no line of those that it has read. It never sees the
-//! environment of this process.
+//! The library gets one assignment at a time. For a whole file it returns an unordered map without lines or quoting, and
+//! both decide where `${NAME}` is expanded. It never sees the environment of this process.
 
 use std::collections::BTreeMap;
 
@@ -23,17 +23,6 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         // Files that were joined have a byte order mark each.
         let mut entry = line.trim_start_matches(bko_base::text::MARK).to_owned();
         let mut parsed = assignment(&entry);
-        let ticked = in_backticks(&entry, &mut lines);
-        let is_literal = ticked.is_some() || written(&entry).trim_start().starts_with('\'');
-        if let Some(whole) = ticked {
-            warnings.push(fault(
-                "the value is in backticks; the text between them is used literally, and no command is run",
-            ));
-            parsed = Ok(Some(whole));
-        } else if matches!(&parsed, Ok(Some((_, value))) if value.contains("; export ")) && !entry.contains(['"', '\''])
-        {
-            warnings.push(fault("the value contains \"; export\"; a line can hold only one assignment"));
-        }
         while let Err(Some(ParseErrorKind::UnterminatedQuote(quote))) = parsed {
             let (more, _) = lines.next().ok_or_else(|| fault(&format!("the quote {quote} is never closed")))?;
             entry.extend(["\n", more]);
@@ -41,11 +30,15 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
                 parsed = assignment(&entry);
             }
         }
-        if let (Err(Some(ParseErrorKind::TrailingCharacters)), Some(whole)) = (&parsed, between_quotes(&entry)) {
-            warnings.push(fault("the value has quotes inside its quotes; everything between the outer two is used"));
-            parsed = Ok(Some(whole));
+        let Some((name, mut value)) = parsed.map_err(|kind| fault(describe(kind.as_ref())))? else { continue };
+        let quote = written(&entry).trim_start().chars().next();
+        // Backticks are quotes to Node's dotenv, and a command to a shell.
+        if quote == Some('`') {
+            return Err(fault("the value begins with a backtick; put it in single or double quotes"));
         }
-        let Some((name, mut value)) = parsed.map_err(|kind| fault(mend(kind.as_ref())))? else { continue };
+        if value.contains("; export ") && !entry.contains(['"', '\'']) {
+            warnings.push(fault("the value contains \"; export\"; a line can hold only one assignment"));
+        }
         match validate::variable(&name) {
             Ok(()) if name.contains('.') => warnings
                 .push(fault(&format!("{name} contains a dot; the variable is set, but a shell may not pass it on"))),
@@ -63,6 +56,7 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
                  docs/apps/heroku.md";
             warnings.push(fault(&format!("{name} keeps its backslashes; {remedy}")));
         }
+        let is_literal = quote == Some('\'');
         if !is_literal && entry.contains("\\$") {
             let both = format!("{name} contains \\$, so no ${{NAME}} in it is expanded; write out the full value");
             warnings.extend(entry.replace("\\\\", "").replace("\\$", "").contains("${").then(|| fault(&both)));
@@ -91,7 +85,8 @@ pub(crate) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
 
 const NO_NAME: &str = "expected a name of letters, digits and _ that does not start with a digit";
 
-fn mend(kind: Option<&ParseErrorKind>) -> &'static str {
+/// The cause and its fix. The library's own messages quote the line.
+fn describe(kind: Option<&ParseErrorKind>) -> &'static str {
     match kind {
         Some(ParseErrorKind::TrailingCharacters) => {
             "unexpected text after the closing quote of this value; close the value, or write \\ before a quote \
@@ -167,31 +162,6 @@ fn assignment(entry: &str) -> Parsed {
     }
 }
 
-/// Reads a value in backticks, which are quotes to the dotenv of Node. It may take further `lines`.
-fn in_backticks<'a>(
-    entry: &str,
-    lines: &mut (impl Iterator<Item = (&'a str, usize)> + Clone),
-) -> Option<(String, String)> {
-    let (name, value) = entry.split_once('=')?;
-    let (name, mut text) = (load(&format!("{name}=")).ok()??.0, value.trim_start().strip_prefix('`')?.to_owned());
-    let (mut ahead, mut is_closed) = (lines.clone(), text.contains('`'));
-    while !is_closed && text.len() <= LONGEST {
-        let (more, _) = ahead.next()?;
-        text.extend(["\n", more]);
-        is_closed = more.contains('`');
-    }
-    let (value, _) = text.split_once('`').filter(|(_, rest)| rest.trim().is_empty() || rest.trim().starts_with('#'))?;
-    *lines = ahead;
-    Some((name, value.into()))
-}
-
-/// Reads a line such as `A="{"k": 1}"`.
-fn between_quotes(entry: &str) -> Option<(String, String)> {
-    let (name, value) = entry.split_once('=').filter(|_| !entry.contains('\n'))?;
-    let value = ['"', '\''].into_iter().find_map(|quote| value.trim().strip_prefix(quote)?.strip_suffix(quote))?;
-    Some((load(&format!("{name}=")).ok()??.0, value.into()))
-}
-
 /// Replaces each `${NAME}` that is known, and tells whether nothing is left that looks like a reference. The library
 /// would also replace `$NAME`, and with nothing if it is unknown: that cuts passwords and their hashes.
 fn substitute(value: &str, known: &Variables) -> (String, bool) {
@@ -239,7 +209,7 @@ mod tests {
             (r#"A="one\ntwo""#, "one\ntwo"),
             (r"A='one\ntwo'", r"one\ntwo"),
             (r#"A="p\ass\\bin\v""#, r"p\ass\bin\v"),
-            ("A=`x", "`x"),
+            ("A='`x'", "`x"),
             (r#"A="{\"k\": \"v\"}""#, r#"{"k": "v"}"#),
             (r#"A={"k": "a\"b # c"}"#, r#"{"k": "a\"b # c"}"#),
             (r#"A=["a\\"] # c"#, r#"["a\\"]"#),
@@ -257,17 +227,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_stored_as_one_may_expect_is_told() {
-        let text = "A=x\nA=shop\nPORT=3000\nB=\"${A}:${PORT}/x\"\nC=${PATH}\nD=$A/x\nE=\"{\"k\": 1}\"";
+    fn what_is_not_stored_as_one_may_expect_has_a_warning() {
+        let text = "A=x\nA=shop\nPORT=3000\nB=\"${A}:${PORT}/x\"\nC=${PATH}\nD=$A/x\nexport E=1; export F=2";
         let (variables, warnings) = parse("f", text).unwrap();
-        let want = json!({"A": "shop", "B": "shop:3000/x", "C": "${PATH}", "D": "$A/x", "E": "{\"k\": 1}"});
+        let want = json!({"A": "shop", "B": "shop:3000/x", "C": "${PATH}", "D": "$A/x", "E": "1; export F=2"});
         assert_eq!(json!(variables), want);
         let want = [
             "f:2: A is set twice",
             "f:3: PORT is skipped",
             "f:5: C contains a $",
             "f:6: D contains a $",
-            "f:7: the value",
+            "f:7: the value contains \"; export\"",
         ];
         assert_eq!(warnings.len(), want.len(), "{warnings:?}");
         for (warning, want) in warnings.iter().zip(want) {
@@ -276,16 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn backticks_are_quotes_and_a_second_export_is_told() {
-        let (variables, warnings) = parse("f", "A=`it's ${B}` # c\nB=`one\nX=two`\nexport C=1; export D=2").unwrap();
-        assert_eq!(json!(variables), json!({"A": "it's ${B}", "B": "one\nX=two", "C": "1; export D=2"}));
-        let lines: Vec<_> = warnings.iter().map(|warning| warning.to_string()[..4].to_owned()).collect();
-        assert_eq!(lines, ["f:1:", "f:2:", "f:4:"]);
-        assert_eq!(parse("f", "N=x\nA=`pwd`/${N}").unwrap().0["A"], "`pwd`/x");
-    }
-
-    #[test]
-    fn what_pasting_adds_to_a_value_is_kept_and_told() {
+    fn what_pasting_adds_to_a_value_is_kept_with_a_warning() {
         for (value, want) in [
             ("“two words”", "typographic quotes"),
             ("‘x’", "typographic quotes"),
@@ -317,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_beside_an_escaped_dollar_is_told() {
+    fn a_reference_beside_an_escaped_dollar_has_a_warning() {
         for line in [r#"B="${A} costs \$5""#, r#"B="C:\\${A}""#] {
             let (variables, warnings) = parse("f", &format!("A=tea\n{line}")).unwrap();
             assert!(variables["B"].contains("${A}"), "{line}");
@@ -337,6 +298,8 @@ mod tests {
             ("A=a\nB=\"canary\nC=c", "f:2: the quote \" is never closed"),
             ("A=\"canary\nB=\"canary\"", "f:1: unexpected text after the closing quote"),
             ("A=-----BEGIN KEY-----\ncanary\n", "f:2: expected NAME=VALUE"),
+            (r#"A="{"canary": 1}""#, "f:1: unexpected text after the closing quote"),
+            ("A=a\nB=`canary\nX=canary`", "f:2: the value begins with a backtick"),
             ("A=a\nse/canary==", "f:2: expected a name"),
             ("my-name=canary", "f:1: expected a name"),
             ("A=canary\0", "f:1: the value contains a null byte"),

@@ -60,9 +60,7 @@ fn wanted(pattern: &str, text: &str) -> Option<&'static str> {
     let (matches, wanted) = match pattern {
         DURATION => (is_duration(text), "the units h, m, s or ms, as in 1h30m"),
         "^HTTPS?$" => (["HTTP", "HTTPS"].contains(&text), "HTTP or HTTPS"),
-        "^(sha256:[0-9a-f]{64})?$" => {
-            (text.is_empty() || is_digest(text), "sha256: and 64 hex digits")
-        }
+        "^(sha256:[0-9a-f]{64})?$" => (text.is_empty() || is_digest(text), "sha256: and 64 hex digits"),
         _ => return None,
     };
     (!matches).then_some(wanted)

@@ -1,7 +1,7 @@
 //! The variables in the name of an image. Pure.
 
-use bko_base::value::syntax::is_digest;
 use bko_base::value::did_you_mean;
+use bko_base::value::syntax::is_digest;
 
 /// Fills in `${VERSION}` and `${REGISTRY}`.
 ///

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 
-use bko_base::percent::encode;
 use super::Problem;
 use super::settings::{self, CONNECTION_STRING, SecretData, Settings, is_key};
 use crate::api::Store;
+use bko_base::percent::encode;
 
 /// The connectors that have a DSN of their own form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::ByteString;
 use bko_base::percent;
+use k8s_openapi::ByteString;
 
 use super::Problem;
 use crate::api::Store;

@@ -231,7 +231,8 @@ fn blob_path(digest: &Digest) -> String {
 }
 
 fn manifest(config: Descriptor, layers: Vec<Descriptor>) -> Vec<u8> {
-    let manifest = Manifest { media_type: Some(IMAGE_MANIFEST.into()), config: Some(config), layers, ..Manifest::default() };
+    let manifest =
+        Manifest { media_type: Some(IMAGE_MANIFEST.into()), config: Some(config), layers, ..Manifest::default() };
     json(&Versioned { schema_version: 2, manifest })
 }
 
@@ -292,7 +293,8 @@ mod tests {
     fn manifests_have_their_keys_in_the_order_that_published_digests_cover() {
         let blob = Descriptor::of("t", b"");
         let entry = format!(r#"{{"mediaType":"t","digest":"{}","size":0}}"#, blob.digest);
-        let want = format!(r#"{{"schemaVersion":2,"mediaType":"{IMAGE_MANIFEST}","config":{entry},"layers":[{entry}]}}"#);
+        let want =
+            format!(r#"{{"schemaVersion":2,"mediaType":"{IMAGE_MANIFEST}","config":{entry},"layers":[{entry}]}}"#);
         assert_eq!(manifest(blob.clone(), vec![blob.clone()]), want.as_bytes());
         let want = format!(r#"{{"schemaVersion":2,"mediaType":"{IMAGE_INDEX}","manifests":[{entry}]}}"#);
         assert_eq!(index(vec![blob]), want.as_bytes());

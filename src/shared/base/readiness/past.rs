@@ -77,7 +77,9 @@ mod tests {
                 "message": "m", "lastTransitionTime": at(minute)});
             object("Job", "batch/v1", &condition)
         };
-        let failed = |before: &Value, now: &Value| matches!(assess(Some(now), &Pin::of(before), None, Around::default()), State::Failed(_));
+        let failed = |before: &Value, now: &Value| {
+            matches!(assess(Some(now), &Pin::of(before), None, Around::default()), State::Failed(_))
+        };
         for (what, before, now, fails) in [
             ("late since before", late(5), late(5), false),
             ("late again", late(5), late(9), true),
@@ -87,7 +89,9 @@ mod tests {
         ] {
             assert_eq!(failed(&before, &now), fails, "{what}");
         }
-        let State::Pending(why) = assess(Some(&late(5)), &Pin::of(&late(5)), None, Around::default()) else { panic!("it failed") };
+        let State::Pending(why) = assess(Some(&late(5)), &Pin::of(&late(5)), None, Around::default()) else {
+            panic!("it failed")
+        };
         assert!(why.contains("ProgressDeadlineExceeded") && why.contains("before this run"), "{why}");
     }
 }

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use bko_base::percent;
 use bko_base::network::Networks;
+use bko_base::percent;
 use http::Uri;
 
 use super::ConnectError;

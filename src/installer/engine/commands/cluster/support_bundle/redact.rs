@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use bko_base::percent;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use bko_base::mask::{self, Masker};
+use bko_base::percent;
 use serde_json::Value;
 
 use super::{quotes, shapes};

@@ -911,6 +911,11 @@ spec:
                       source:
                         description: "Where its certificate is asked for: `platform`, `acme`, `cert-manager` or `secret`. Absent for the wildcard."
                         type: "string"
+                      surplusAddresses:
+                        description: "The addresses in that answer that are not the edge's, while others are."
+                        items:
+                          type: "string"
+                        type: "array"
                       target:
                         description: "The name that a CNAME of it should have as its target."
                         type: "string"
@@ -946,6 +951,46 @@ spec:
                     request:
                       description: "Names the request."
                       type: "string"
+                    subject:
+                      description: "What that message is about."
+                      properties:
+                        addon:
+                          description: "The kind and name of the add-on that a release waits for."
+                          type: "string"
+                        build:
+                          description: "The build that is in progress or has failed."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                        detail:
+                          description: "What delays the step, for people."
+                          type: "string"
+                        host:
+                          description: "The host that the app cannot have."
+                          type: "string"
+                        kind:
+                          description: "The kind of the object that the API server refuses."
+                          type: "string"
+                        probe:
+                          description: "A result of a health check that gets a hint or a warning."
+                          enum:
+                            - "ClosedPort"
+                            - "Redirect"
+                          type: "string"
+                        process:
+                          description: "The process type that `detail` describes."
+                          type: "string"
+                        rehearsal:
+                          description: "The rehearsal that is in progress."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                        release:
+                          description: "The release that is rehearsed, runs its release command, or has failed."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                      type: "object"
                   required:
                     - "request"
                   type: "object"
@@ -1533,6 +1578,12 @@ spec:
                               name:
                                 description: "The name of its Job."
                                 type: "string"
+                              notStarted:
+                                description: "Why the command of a run never ran."
+                                enum:
+                                  - "StartError"
+                                  - "Unscheduled"
+                                type: "string"
                               release:
                                 description: "The release that it runs."
                                 format: "int64"
@@ -1589,6 +1640,12 @@ spec:
                                 type: "string"
                               name:
                                 description: "The name of its Job."
+                                type: "string"
+                              notStarted:
+                                description: "Why the command of a run never ran."
+                                enum:
+                                  - "StartError"
+                                  - "Unscheduled"
                                 type: "string"
                               release:
                                 description: "The release that it runs."
@@ -1734,6 +1791,46 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                subject:
+                  description: "What `Ready` is about. Programs read this, and never the condition's message."
+                  properties:
+                    addon:
+                      description: "The kind and name of the add-on that a release waits for."
+                      type: "string"
+                    build:
+                      description: "The build that is in progress or has failed."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    detail:
+                      description: "What delays the step, for people."
+                      type: "string"
+                    host:
+                      description: "The host that the app cannot have."
+                      type: "string"
+                    kind:
+                      description: "The kind of the object that the API server refuses."
+                      type: "string"
+                    probe:
+                      description: "A result of a health check that gets a hint or a warning."
+                      enum:
+                        - "ClosedPort"
+                        - "Redirect"
+                      type: "string"
+                    process:
+                      description: "The process type that `detail` describes."
+                      type: "string"
+                    rehearsal:
+                      description: "The rehearsal that is in progress."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    release:
+                      description: "The release that is rehearsed, runs its release command, or has failed."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                  type: "object"
                 targetRelease:
                   description: "The release that the workloads are made of."
                   format: "int64"

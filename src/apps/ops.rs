@@ -14,4 +14,4 @@ pub mod version;
 pub(crate) use context::not_ready_for;
 pub use context::{Context, Outcome};
 pub(crate) use context::{POLL_INTERVAL, ask, because, failed, instant, ready, refused, settings, usage};
-pub use event::Event;
+pub use event::{Event, Stage, StageKind};

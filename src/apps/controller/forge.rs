@@ -25,7 +25,7 @@ pub(crate) async fn open(
 
 pub(crate) fn unavailable(trouble: Trouble) -> Unavailable {
     if trouble.is_rate_limit() {
-        Unavailable::rate_limited(&trouble.to_string())
+        Unavailable::RateLimited(format!("rate limit: {trouble}"))
     } else if trouble.is_temporary {
         Unavailable::Away(trouble.to_string())
     } else {

@@ -88,7 +88,7 @@ impl Connector for GuardedClients {
             let host = url.authority().to_owned();
             self.client(url).await.map_err(|cause| match cause {
                 Unavailable::Missing(why) => Error::Invalid { what: host, why },
-                Unavailable::Away(why) => Error::Unreachable { host, why },
+                Unavailable::Away(why) | Unavailable::RateLimited(why) => Error::Unreachable { host, why },
             })
         })
     }

@@ -75,7 +75,7 @@ async fn send(context: Arc<Context>, key: Key) -> Next {
                 (next, trouble) = (Next::After(poll), Some(why));
                 break;
             }
-            Err(Unavailable::Away(why)) => {
+            Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => {
                 (next, trouble) = (Next::Retry, Some(why));
                 break;
             }

@@ -153,7 +153,7 @@ impl Pass<'_> {
 
     /// Returns whether the App's status says so.
     async fn refuse(&mut self, reason: &str, kind: Option<&str>, message: &str) -> bool {
-        let plan = reconcile::refused_kind(&self.app, reason, kind, message, self.context.server.clock.now());
+        let plan = reconcile::refused(&self.app, reason, kind, message, self.context.server.clock.now());
         let written = self.write(&plan).await;
         if let Err(Stop::Failed(error) | Stop::Refused { message: error, .. }) = &written {
             tracing::warn!(app = %self.key, error, "cannot write a status");

@@ -149,6 +149,8 @@ pub fn phase(log: &str) -> Option<BuildPhase> {
     PREFIXES.iter().find(|(_, prefix)| line.starts_with(prefix.trim_end())).map(|(phase, _)| *phase)
 }
 
+/// What the line of the log that follows a successful push begins with, after its [`prefix`].
+pub const IMAGE_PUSHED: &str = "pushed the image; ";
 /// What the last line of a build that has succeeded begins with. Its [`Report`] follows, about a second before the
 /// kubelet tells of it. No step can print such a line, since all others begin with a [`prefix`].
 pub const REPORT: &str = "report | ";

@@ -76,7 +76,6 @@ pub mod job;
 pub mod kinds;
 pub mod launcher;
 pub mod log_lines;
-pub mod marker;
 pub mod mounts;
 pub mod no_cache;
 pub mod ports;

@@ -83,7 +83,7 @@ use serde_json::Value;
 
 pub use self::masking::clean_log;
 pub use self::pass::plan_within;
-pub use self::pass::{gone, notices, plan, plan_in_queue, refused, refused_kind, wake};
+pub use self::pass::{gone, notices, plan, plan_in_queue, refused, wake};
 pub use self::route::{follow_instances, guard, has_access, sites_have_access};
 pub use self::volumes::claim_refused;
 use crate::api::{App, Build, Git, Image, Rehearsal, Release, Volume};
@@ -317,21 +317,8 @@ pub enum Unavailable {
     Missing(String),
     /// It could not be asked. That may pass.
     Away(String),
-}
-
-impl Unavailable {
-    /// The start of an answer that a forge has refused for its rate limit. The released enum has no variant for that.
-    const RATE_LIMITED: &str = "rate limit: ";
-
-    /// The answer of a forge whose rate limit is reached.
-    pub fn rate_limited(why: &str) -> Self {
-        Self::Away(format!("{}{why}", Self::RATE_LIMITED))
-    }
-
-    /// Whether a forge has refused the question for its rate limit.
-    pub fn is_rate_limit(&self) -> bool {
-        matches!(self, Self::Away(why) if why.starts_with(Self::RATE_LIMITED))
-    }
+    /// A forge refuses requests until its rate limit resets.
+    RateLimited(String),
 }
 
 /// What to do.

@@ -34,7 +34,6 @@ pub use variable_name::variable;
 use crate::api::{AppSpec, Source, Strategy};
 use crate::config::{Config, RoutingMode};
 use crate::edge::CONSOLE_LABEL;
-use crate::marker::Subject;
 use crate::project::{self, LONGEST_NAME, LONGEST_PROCESS};
 use crate::{bindings, quantity};
 
@@ -199,7 +198,7 @@ pub fn host(host: &str, config: &Config) -> Result<(), Problem> {
     if !dns::is_name(host) || dns::is_address(host) {
         return invalid(format!("domains: \"{}\" is not a valid host name", printable::line(host, 64)));
     }
-    let taken = |why: &str| Err(Problem::new("HostTaken", Subject::Host(host).message(why)));
+    let taken = |why: &str| Err(Problem::host_taken(host, why));
     if config.routing.mode == RoutingMode::Edge && host == project::host(CONSOLE_LABEL, config) {
         return taken("is the console's host: remove it");
     }

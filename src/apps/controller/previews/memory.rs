@@ -46,9 +46,9 @@ pub(super) struct Setback {
 
 impl Setback {
     pub(super) fn new(cause: Unavailable, now: Timestamp, poll: Duration) -> Self {
-        let is_rate_limit = cause.is_rate_limit();
+        let is_rate_limit = matches!(cause, Unavailable::RateLimited(_));
         let (why, pause) = match cause {
-            Unavailable::Away(why) => (why, RETRY.min(poll)),
+            Unavailable::Away(why) | Unavailable::RateLimited(why) => (why, RETRY.min(poll)),
             Unavailable::Missing(why) => (why, poll),
         };
         Self { why, is_rate_limit, until: now.checked_add(pause).unwrap_or(now) }

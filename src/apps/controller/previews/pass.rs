@@ -175,7 +175,7 @@ impl Pass<'_> {
         let changed = self.context.environment.changed_by(&repository, number).await;
         match changed {
             Ok(Some(paths)) => Ok(connection::touches(parent, &paths)),
-            Err(cause) if cause.is_rate_limit() => {
+            Err(cause @ Unavailable::RateLimited(_)) => {
                 let Setback { why, until, .. } = Setback::new(cause, self.now(), self.poll());
                 if let Some(listing) = &mut self.memory.listing {
                     listing.requests = Err(why.clone());

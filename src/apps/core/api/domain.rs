@@ -60,6 +60,9 @@ pub struct DomainStatus {
     /// What DNS answers, for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answer: Option<String>,
+    /// The addresses in that answer that are not the edge's, while others are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub surplus_addresses: Vec<String>,
     /// The records to create for it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub records: Vec<DnsRecord>,

@@ -65,6 +65,9 @@ pub struct ScheduledRun {
     /// The code with which its command ended, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
+    /// Why its command never ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_started: Option<NotStarted>,
     /// How it ended, for people, such as `failed with exit code 3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
@@ -83,6 +86,15 @@ pub enum RunResult {
     Stopped,
     /// It was of an earlier release, and kept the next run from beginning.
     Replaced,
+}
+
+/// Why the command of a run never ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum NotStarted {
+    /// The program could not be started.
+    StartError,
+    /// No node ran the pod before its deadline.
+    Unscheduled,
 }
 
 impl ScheduleStatus {

@@ -21,6 +21,9 @@ pub struct AppStatus {
     /// `Ready`, whose reason and message say what goes on or what is wrong. Behind the edge, `DomainsReady` follows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+    /// What `Ready` is about. Programs read this, and never the condition's message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<ReadySubject>,
     /// What to do about instances of the live release that fail, or about new ones that do not open their port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
@@ -137,6 +140,47 @@ pub enum AppPhase {
     Failed,
 }
 
+/// The parts of a status message, as fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub struct ReadySubject {
+    /// The build that is in progress or has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build: Option<u32>,
+    /// The release that is rehearsed, runs its release command, or has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<u32>,
+    /// The rehearsal that is in progress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<u32>,
+    /// The kind and name of the add-on that a release waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addon: Option<String>,
+    /// The host that the app cannot have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The kind of the object that the API server refuses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The process type that `detail` describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+    /// What a health check of that process type has found.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probe: Option<ProbeResult>,
+    /// What delays the step, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+}
+
+/// A result of a health check that gets a hint or a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum ProbeResult {
+    /// Nothing listens on the port.
+    ClosedPort,
+    /// It passes only as a redirect.
+    Redirect,
+}
+
 /// The start of a stack's services ahead of a release command.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -207,6 +251,9 @@ pub struct DryRunAnswer {
     /// The same for people.
     #[serde(default, skip_serializing_if = "is_default")]
     pub message: String,
+    /// What that message is about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<ReadySubject>,
     /// What to change or to type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,

@@ -1,10 +1,5 @@
 //! Reads facts out of the messages of earlier releases, which wrote no condition or field for them. IO: none.
 
-/// Whether a `WriteRefused` message is about an Ingress. One that begins with a version is about a past rollout.
-pub(super) fn refuses_ingress(message: &str) -> bool {
-    message.starts_with("cannot ") && message.contains("Ingress")
-}
-
 /// The backup that a `Restored` message names, if it was verified.
 pub(super) fn verified_origin(message: &str) -> Option<&str> {
     let (name, rest) = message.strip_prefix("it began from the backup ")?.split_once(' ')?;

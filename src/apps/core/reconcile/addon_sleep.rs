@@ -8,7 +8,6 @@ use super::context::{POLL_INTERVAL, Pass, State, Step, ask, label};
 use super::{Question, bindings, status};
 use crate::api::{self, AppPhase, READY, Release};
 use crate::bindings::{Addon, AddonKind};
-use crate::marker::WAITS_FOR_ADDON;
 use crate::preview::sleep::{self, IDLE};
 
 /// How long the add-ons of a new preview wait for its first release, in seconds. After that they free their memory,
@@ -59,7 +58,7 @@ pub(super) fn wake(pass: &mut Pass<'_>) {
 }
 
 /// Describes the server that a preview's release must wait for. Many apps exit if their database is down at the start.
-pub(super) fn awaited(pass: &mut Pass<'_>, release: Option<&Release>) -> Step<Option<String>> {
+pub(super) fn awaited(pass: &mut Pass<'_>, release: Option<&Release>) -> Step<Option<State>> {
     let release = release.filter(|_| pass.preview.is_some());
     let all = release.into_iter().flat_map(|release| &release.spec.bindings);
     for binding in all.filter(|binding| binding.addon_kind().is_some_and(AddonKind::has_server)) {
@@ -72,7 +71,7 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: Option<&Release>) -> Step<Op
             _ => continue,
         };
         pass.again(POLL_INTERVAL);
-        return Ok(Some(WAITS_FOR_ADDON.write([&binding, &why])));
+        return Ok(Some(bindings::waiting_for(binding, why)));
     }
     Ok(None)
 }
@@ -91,5 +90,5 @@ pub(super) fn explain(pass: &mut Pass<'_>, state: State) -> Step<State> {
         return Ok(state);
     }
     let release = pass.release(pass.status.target_release);
-    Ok(awaited(pass, release)?.map_or(state, |why| State::new(AppPhase::Deploying, "Waking", why)))
+    Ok(awaited(pass, release)?.map_or(state, |wait| State { phase: AppPhase::Deploying, reason: "Waking".into(), ..wait }))
 }

@@ -11,9 +11,8 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::Question;
 use super::context::{POLL_INTERVAL, Pass, State, Step, ask, hash, label};
-use crate::api::{AppPhase, Basis, Binding, READY, annotation};
+use crate::api::{AppPhase, Basis, Binding, READY, annotation, ReadySubject};
 use crate::bindings::{Addon, AddonKind, PUBLIC_ENDPOINT};
-use crate::marker::WAITS_FOR_ADDON;
 use crate::project;
 
 type Values = BTreeMap<String, ByteString>;
@@ -159,8 +158,14 @@ fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
         _ if phase != Some("Restoring") && pass.age(since) >= limit => {
             failed("AddonNotReady", format!("is not ready after {limit} s ({why})"), cure)
         }
-        _ => State::new(AppPhase::Pending, "WaitingForAddon", WAITS_FOR_ADDON.write([&binding, &why])),
+        _ => waiting_for(binding, why),
     }
+}
+
+/// The state of a release that waits for an add-on. `why` says why that is not ready.
+pub(super) fn waiting_for(binding: &Binding, why: &str) -> State {
+    let subject = ReadySubject { addon: Some(binding.to_string()), detail: Some(why.into()), ..ReadySubject::default() };
+    State::new(AppPhase::Pending, "WaitingForAddon", format!("the release waits for {binding}: {why}")).about(subject)
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ pub(super) fn pause(pass: &mut Pass<'_>, why: &str) {
 }
 
 pub(super) fn unread(pass: &mut Pass<'_>, why: &Unavailable) {
-    let (Unavailable::Missing(why) | Unavailable::Away(why)) = why;
+    let (Unavailable::Missing(why) | Unavailable::Away(why) | Unavailable::RateLimited(why)) = why;
     if connection::follows(pass.app) {
         tell_unknown(pass, why.clone());
     }
@@ -70,9 +70,7 @@ pub(super) fn choose(pass: &mut Pass<'_>, built: Option<&str>, head: String) -> 
         return Ok(head);
     };
     // A rate limit ends at a known time, so waiting is better than building every app of the repository.
-    if let Some(Err(cause @ Unavailable::Away(why))) = &pass.observed.answers.changed
-        && cause.is_rate_limit()
-    {
+    if let Some(Err(Unavailable::RateLimited(why))) = &pass.observed.answers.changed {
         let message = format!("cannot list the changes of commit {head:.7} yet: {why}");
         tell_unknown(pass, message);
         pass.again(RATE_LIMIT_INTERVAL);
@@ -126,7 +124,7 @@ fn obstacle(pass: &Pass<'_>, connection: &Connection, head: &str) -> Step<Option
     match (repository(pass), &pass.observed.answers.checks) {
         (None, _) => unread(NO_TOKEN),
         (_, Some(Ok(checks))) => Ok(connection::obstacle(connection, checks)),
-        (_, Some(Err(Unavailable::Missing(why) | Unavailable::Away(why)))) => unread(why),
+        (_, Some(Err(Unavailable::Missing(why) | Unavailable::Away(why) | Unavailable::RateLimited(why)))) => unread(why),
         (Some(repository), None) => {
             let basis = pass.annotation(annotation::NOTIFIED_AT).to_owned();
             ask(Question::Checks { repository, commit: head.into(), basis })

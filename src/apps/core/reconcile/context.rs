@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bko_base::{dns, json};
+use bko_base::{dns, json, printable};
 use bko_workload::{job, live};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
-use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release, annotation};
+use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release, annotation, ReadySubject};
 use crate::config::Config;
 use crate::preview::Terms;
 use crate::quantity::seconds;
@@ -29,6 +29,8 @@ pub(super) const POLL_INTERVAL: u64 = 1;
 const BRISK: [(Duration, i64); 2] = [(Duration::from_millis(100), 4), (Duration::from_millis(250), 10)];
 /// Seconds for which a quota or a volume may fail. Old pods take time to leave.
 pub(super) const OBSTACLE_TIMEOUT: i64 = 20;
+/// The most characters of a message or a hint in a status.
+pub(super) const LONGEST_MESSAGE: usize = 1000;
 
 /// Why a pass ends before its last step.
 pub(super) enum Stop {
@@ -48,17 +50,24 @@ pub(super) struct State {
     pub(super) reason: String,
     pub(super) message: String,
     pub(super) hint: Option<String>,
+    pub(super) subject: Option<Box<ReadySubject>>,
 }
 
 impl State {
     pub(super) fn new(phase: AppPhase, reason: &str, message: impl Into<String>) -> Self {
-        Self { phase, reason: reason.into(), message: message.into(), hint: None }
+        Self { phase, reason: reason.into(), message: message.into(), hint: None, subject: None }
+    }
+
+    /// Adds the fields that programs read instead of the message.
+    pub(super) fn about(self, mut subject: ReadySubject) -> Self {
+        subject.detail = subject.detail.map(|detail| printable::line(&detail, LONGEST_MESSAGE));
+        Self { subject: Some(subject.into()), ..self }
     }
 }
 
 impl From<Problem> for State {
     fn from(problem: Problem) -> Self {
-        Self::new(AppPhase::Failed, problem.reason, problem.message)
+        Self { subject: problem.subject, ..Self::new(AppPhase::Failed, problem.reason, problem.message) }
     }
 }
 

@@ -6,11 +6,10 @@ use bko_base::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
 use super::{ImageQuery, Observed, Question, Unavailable, Write, connection, openness, source_file, support};
-use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
+use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label, ReadySubject};
 use crate::config::{Config, REGISTRY, STORE};
 use crate::connection::{SOURCE, follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
-use crate::marker::{BUILD_STATE, BUILD_WAITS, Subject};
 use crate::project::{self, User};
 use crate::validate::{ARCHITECTURES, Problem};
 use crate::{image, no_cache, promotion, render};
@@ -162,7 +161,7 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
         }
         Ok(Err(problem)) => problem,
         Err(Unavailable::Missing(why)) => Problem::new("ImageNotFound", format!("image {reference}: {why}")),
-        Err(Unavailable::Away(why)) => {
+        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => {
             pass.again(RETRY);
             let message = format!("image {reference}: {why}");
             return Ok(Answer::Waiting(State::new(AppPhase::Pending, "RegistryUnavailable", message)));
@@ -201,7 +200,7 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
         }
     };
     let poll = pass.config.git_poll_seconds;
-    pass.again(if matches!(answer, Err(Unavailable::Away(_))) { RETRY.min(poll) } else { poll });
+    pass.again(if matches!(answer, Err(Unavailable::Away(_) | Unavailable::RateLimited(_))) { RETRY.min(poll) } else { poll });
     Ok(answer)
 }
 
@@ -240,7 +239,7 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
             connection::stalled(pass, &why);
             known.cloned().flatten()
         }
-        Some(Err(Unavailable::Away(why))) => {
+        Some(Err(Unavailable::Away(why) | Unavailable::RateLimited(why))) => {
             return Ok(Answer::Waiting(State::new(AppPhase::Pending, "SourceUnavailable", why)));
         }
         Some(Err(Unavailable::Missing(why))) => {
@@ -279,19 +278,20 @@ pub(super) fn without_image(build: &Build) -> State {
         return under_way(number, build.phase(), ready.map_or("", |ready| &ready.message));
     }
     let (reason, why) = ready.map_or(("BuildFailed", "the build produced no image"), |one| (&one.reason, &one.message));
-    State::new(AppPhase::Failed, reason, Subject::Build(number).message(why))
+    let subject = ReadySubject { build: Some(number), ..ReadySubject::default() };
+    State::new(AppPhase::Failed, reason, format!("build {number}: {why}")).about(subject)
 }
 
 /// `obstacle` is what the Build says is in its way.
 pub(super) fn under_way(number: u32, phase: BuildPhase, obstacle: &str) -> State {
-    let (reason, usual) =
-        if phase == BuildPhase::Queued { ("Queued", "is about to start") } else { ("Building", "runs") };
-    let message = if obstacle.is_empty() {
-        BUILD_STATE.write([&number, &usual])
-    } else {
-        BUILD_WAITS.write([&number, &obstacle])
+    let reason = if phase == BuildPhase::Queued { "Queued" } else { "Building" };
+    let (message, detail) = match (obstacle, phase) {
+        ("", BuildPhase::Queued) => (format!("build {number} is about to start"), Some("about to start".into())),
+        ("", _) => (format!("build {number} runs"), None),
+        _ => (format!("build {number}: {obstacle}"), Some(obstacle.into())),
     };
-    State::new(AppPhase::Building, reason, message)
+    let subject = ReadySubject { build: Some(number), detail, ..ReadySubject::default() };
+    State::new(AppPhase::Building, reason, message).about(subject)
 }
 
 /// The build that this pass makes, if it makes one.

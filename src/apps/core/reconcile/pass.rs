@@ -15,9 +15,8 @@ use super::{
     kept_images, new_volumes, openness, order, process_secrets, rehearsal_request, rehearsals, releases, restored,
     rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
 };
-use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
+use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label, ReadySubject};
 use crate::connection::{Notice, Repository};
-use crate::facts::REFUSED_KIND;
 use crate::{disk, edge, project, validate};
 
 /// Plans one pass.
@@ -55,11 +54,11 @@ pub fn plan_within(
     let app = &observed.app;
     let name = app.metadata.name.as_deref().unwrap_or_default();
     if let Err(fault) = validate::name(name) {
-        return Ok(refused(app, "InvalidSpec", &fault, now));
+        return Ok(refused(app, "InvalidSpec", None, &fault, now));
     }
     if app.metadata.namespace != Some(project::namespace(name)) {
         let message = format!("this App must be in the namespace app-{name}: run `bko-install app create {name}`");
-        return Ok(refused(app, "InvalidSpec", &message, now));
+        return Ok(refused(app, "InvalidSpec", None, &message, now));
     }
     if let Some(plan) = route::guard(app, &observed.edge.route) {
         return Ok(plan);
@@ -247,20 +246,13 @@ pub fn gone(route: &[Arc<Value>]) -> Plan {
 /// The plan for an App that cannot be served: the controller lacks its rights (`NoAccess`), or the API server
 /// refuses a write with 403 or 422 (`WriteRefused`). It writes only the App's status, and only if that changes.
 /// A refused write fails the rollout that is under way.
-pub fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
-    refused_kind(app, reason, None, message, now)
-}
-
-/// The plan of [`refused`], with a condition that names the `kind` of the refused object.
-pub fn refused_kind(app: &App, reason: &str, kind: Option<&str>, message: &str, now: Timestamp) -> Plan {
-    let mut state = State::new(AppPhase::Failed, reason, message);
+/// `kind` is that of the refused object.
+pub fn refused(app: &App, reason: &str, kind: Option<&str>, message: &str, now: Timestamp) -> Plan {
+    let subject = kind.map(|kind| Box::new(ReadySubject { kind: Some(kind.into()), ..ReadySubject::default() }));
+    let mut state = State { subject, ..State::new(AppPhase::Failed, reason, message) };
     let mut status = app.status.clone().unwrap_or_default();
     // No pass may get far enough to wake a preview's add-ons for a command.
     status.conditions.retain(|condition| condition.type_ != crate::preview::sleep::IDLE);
-    match kind {
-        Some(kind) => condition::set(&mut status.conditions, condition::new(REFUSED_KIND, true, kind, "", None, now)),
-        None => status.conditions.retain(|condition| condition.type_ != REFUSED_KIND),
-    }
     if let Some(release) = status.target_release.filter(|_| reason == "WriteRefused" && status.rolling_since.is_some())
     {
         let failure =

@@ -85,7 +85,7 @@ fn look_up(pass: &Pass<'_>, named: Vec<(String, ImageQuery)>) -> Step<Result<Vec
                 }
             },
             Err(Unavailable::Missing(why)) => ("UnknownUser", why),
-            Err(Unavailable::Away(why)) => (REGISTRY_UNAVAILABLE, why),
+            Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => (REGISTRY_UNAVAILABLE, why),
         };
         return Ok(Err(Problem::new(reason, format!("processes.{name}.user: {why}"))));
     }

@@ -11,7 +11,7 @@ use std::mem;
 use bko_base::{json, printable};
 use kube_core::ResourceExt as _;
 
-use super::context::{Pass, State, Step, ask, hash, owns};
+use super::context::{LONGEST_MESSAGE, Pass, State, Step, ask, hash, owns};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Origin};
 use super::{
@@ -26,7 +26,6 @@ use crate::rehearsal_request::{RehearsalRequest, has_database};
 use crate::validate::{self, Problem};
 use crate::{image, project, render};
 
-const LONGEST_MESSAGE: usize = 1000;
 /// The end of the hint about missing config vars. Unlike a deploy, a failed request does not resume by itself.
 const REHEARSE_AGAIN: &str = "then rehearse again";
 
@@ -57,6 +56,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step {
         let state = advance(pass, &deploy, build)?;
         answer.failed = state.phase != AppPhase::Building;
         (answer.reason, answer.message) = (state.reason, printable::line(&state.message, LONGEST_MESSAGE));
+        answer.subject = state.subject.map(|subject| *subject);
         answer.hint = state.hint.map(|hint| printable::line(&hint, LONGEST_MESSAGE));
     }
     pass.status.dry_run = Some(answer);
@@ -149,7 +149,7 @@ fn pinned_image(pass: &Pass<'_>, reference: &str) -> Step<Result<Origin, Problem
             return Ok(checked.map(|()| Origin { image, build: None, revision: None, pull_secret }));
         }
         Err(Unavailable::Missing(why)) => ("ImageNotFound", why),
-        Err(Unavailable::Away(why)) => ("RegistryUnavailable", why),
+        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => ("RegistryUnavailable", why),
     };
     Ok(Err(Problem::new(reason, format!("image {reference}: {why}"))))
 }

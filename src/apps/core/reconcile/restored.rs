@@ -4,9 +4,7 @@
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
 use super::{Question, Unavailable, Write, bindings, desired, images, saved_images, status, volumes};
-use crate::api::{
-    AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, annotation, label,
-};
+use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, annotation, label, ReadySubject};
 use crate::bindings::{Addon, AddonKind};
 use crate::data_kind::{BackupMethod, DataKind};
 use crate::promotion::Promotion;
@@ -69,7 +67,7 @@ fn look(pass: &mut Pass<'_>, live: &Release) -> Step<Option<State>> {
         fits(&image).then_some(()).ok_or(Unavailable::Missing("the image is built for another architecture".into()))
     }) {
         Ok(_) => Ok(None),
-        Err(Unavailable::Away(why)) => {
+        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => {
             pass.again(images::RETRY);
             let message = format!("cannot check the image of v{}: {why}", live.spec.number);
             Ok(Some(State::new(AppPhase::Pending, "RegistryUnavailable", message)))
@@ -98,7 +96,9 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
         State::new(AppPhase::Failed, "ImageGone", message)
     };
     let building = |number| {
-        State::new(AppPhase::Building, "Building", format!("build {number} is rebuilding the image of v{version}"))
+        let detail = format!("rebuilding the image of v{version}");
+        let state = State::new(AppPhase::Building, "Building", format!("build {number} is {detail}"));
+        state.about(ReadySubject { build: Some(number), detail: Some(detail), ..ReadySubject::default() })
     };
     if let Some(Promotion { from, .. }) = Promotion::last(pass.app).filter(|_| live.spec.build.is_none()) {
         let message = format!(

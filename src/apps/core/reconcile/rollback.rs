@@ -44,7 +44,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Some((reference, Unavailable::Missing(why))) => {
             return refuse(pass, request, format!("the image of v{number}, {reference}, no longer exists: {why}"));
         }
-        Some((_, Unavailable::Away(why))) => {
+        Some((_, Unavailable::Away(why) | Unavailable::RateLimited(why))) => {
             pass.again(images::RETRY);
             let message = format!("cannot check the image of v{number}: {why}");
             return Ok(Some(State::new(AppPhase::Pending, "RegistryUnavailable", message)));

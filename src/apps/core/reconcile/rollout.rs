@@ -27,8 +27,7 @@ use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
 use super::{Write, addon_sleep, held_release, order, prestart, releases, restore_points, status, volumes};
-use crate::api::{AppPhase, Prestart, READY, Release, RolloutFailure, label};
-use crate::marker::{COMMAND_RUNS, COMMAND_WAITS, Subject};
+use crate::api::{AppPhase, Prestart, READY, Release, RolloutFailure, label, ReadySubject};
 use crate::render;
 use crate::validate::order::is_stack;
 use crate::validate::{Problem, RELEASE};
@@ -69,6 +68,15 @@ pub(super) fn preparing(number: u32) -> State {
     State::new(AppPhase::Deploying, "Deploying", format!("v{number} is about to start"))
 }
 
+fn releasing(message: String) -> State {
+    State::new(AppPhase::Releasing, "Releasing", message)
+}
+
+fn command_runs(number: u32) -> State {
+    let subject = ReadySubject { release: Some(number), ..ReadySubject::default() };
+    releasing(format!("the release command of v{number} runs")).about(subject)
+}
+
 fn ending(failure: &RolloutFailure) -> &'static str {
     if failure.reason == CANCELLED { "was cancelled" } else { "has failed" }
 }
@@ -81,7 +89,7 @@ fn between(pass: &Pass<'_>, failure: Option<&RolloutFailure>) -> State {
         (_, latest) if latest == status.live_release => "is live",
         (_, latest) if latest == status.target_release => "is rolling out",
         (_, latest) if latest == status.started_release => {
-            return State::new(AppPhase::Releasing, "Releasing", COMMAND_RUNS.write([&number]));
+            return command_runs(number);
         }
         _ => return preparing(number),
     };
@@ -103,8 +111,8 @@ fn prepare(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads
         return Ok(state);
     }
     let unstarted = Some(release).filter(|_| pass.status.started_release != Some(number));
-    if let Some(message) = addon_sleep::awaited(pass, unstarted)? {
-        return Ok(State::new(AppPhase::Pending, "WaitingForAddon", message));
+    if let Some(state) = addon_sleep::awaited(pass, unstarted)? {
+        return Ok(state);
     }
     if let Some(obstacle) = unstarted.and_then(|release| restore_points::before_new_images(pass, release))
         && let Some(message) = hold_back(pass, release, obstacle)?
@@ -119,10 +127,10 @@ fn prepare(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads
     // In a restore drill, the command could migrate an external database that production uses.
     if release.spec.processes.contains_key(RELEASE)
         && !pass.config.drill
-        && let Some(message) = release_command(pass, release)?
+        && let Some(state) = release_command(pass, release)?
     {
         pass.again(POLL_INTERVAL);
-        return Ok(State::new(AppPhase::Releasing, "Releasing", message));
+        return Ok(state);
     }
     status::set_target(&mut pass.status, Some(number));
     (pass.status.rolling_since, pass.status.prestart) = (Some(Time(pass.now)), None);
@@ -158,8 +166,7 @@ fn start_services(
         }
         Health::Waiting(why) => {
             pass.again(POLL_INTERVAL);
-            let message = why.after(&format!("the release command of v{number} is waiting for its services"));
-            Ok(Some(State::new(AppPhase::Deploying, "Deploying", message)))
+            Ok(Some(why.state("Deploying", &format!("the release command of v{number} is waiting for its services"))))
         }
     }
 }
@@ -177,7 +184,7 @@ fn hold_back(pass: &mut Pass<'_>, release: &Release, obstacle: restore_points::O
 
 /// Runs it once: its Job is made suspended, and only the one that the status records is resumed.
 /// Returns what it does, unless it has succeeded.
-fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String>> {
+fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<State>> {
     let number = release.spec.number;
     let failed = |how: String| Problem::new("ReleaseCommandFailed", format!("the release command {how}"));
     let is_started = pass.status.started_release == Some(number);
@@ -190,15 +197,15 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
         if let Some(other) = others.find(|job| job::end(job).is_none()) {
             let earlier = label(&other.metadata, label::RELEASE).unwrap_or_default();
-            return Ok(Some(format!("v{number} is waiting for the release command of v{earlier} to finish")));
+            return Ok(Some(releasing(format!("v{number} is waiting for the release command of v{earlier} to finish"))));
         }
         if let Some(obstacle) = restore_points::awaited(pass, release) {
-            return hold_back(pass, release, obstacle);
+            return Ok(hold_back(pass, release, obstacle)?.map(releasing));
         }
         let mut new = super::priorities::job(pass, render::release_job(release, pass.config));
         volumes::colocate(pass, new.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()), release, RELEASE);
         pass.write(Write::create(&new));
-        return Ok(Some(COMMAND_RUNS.write([&number])));
+        return Ok(Some(command_runs(number)));
     };
     if !is_started {
         (pass.status.started_release, pass.status.started_job) = (Some(number), job.metadata.uid.clone());
@@ -207,12 +214,12 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     let end = job::end(job);
     if end.is_none() && is_suspended(job) {
         if let Some(obstacle) = restore_points::record(pass, release) {
-            return hold_back(pass, release, obstacle);
+            return Ok(hold_back(pass, release, obstacle)?.map(releasing));
         }
         let mut resumed = job.clone();
         resumed.spec.get_or_insert_default().suspend = Some(false);
         pass.write(Write::update(&resumed));
-        return Ok(Some(COMMAND_RUNS.write([&number])));
+        return Ok(Some(command_runs(number)));
     }
     if end.as_ref().is_some_and(|end| end.failure.is_none()) {
         return Ok(None);
@@ -242,7 +249,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
 }
 
 /// What a release command does that has not ended. It fails if its pod cannot start.
-fn unstarted<'a>(pass: &mut Pass<'a>, release: &Release, pods: &[&'a Pod]) -> Step<Option<String>> {
+fn unstarted<'a>(pass: &mut Pass<'a>, release: &Release, pods: &[&'a Pod]) -> Step<Option<State>> {
     let number = release.spec.number;
     // The phase of a pod may follow the end of its container.
     let is_pending =
@@ -250,9 +257,10 @@ fn unstarted<'a>(pass: &mut Pass<'a>, release: &Release, pods: &[&'a Pod]) -> St
     match pods.first().filter(|_| is_pending).map(|pod| instance::judge(pass, pod, RELEASE)).transpose()? {
         Some(Health::Failing(finding)) => fail(pass, release, finding),
         Some(Health::Waiting(why)) if why.is_trouble() => {
-            Ok(Some(COMMAND_WAITS.write([&number, &why.problem.message])))
+            let state = releasing(format!("v{number} waits: {}", why.problem.message));
+            Ok(Some(state.about(ReadySubject { release: Some(number), ..why.subject() })))
         }
-        _ => Ok(Some(COMMAND_RUNS.write([&number]))),
+        _ => Ok(Some(command_runs(number))),
     }
 }
 
@@ -272,7 +280,7 @@ fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads: &
         }
         Health::Waiting(why) => {
             pass.again(POLL_INTERVAL);
-            let state = State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{number} is rolling out")));
+            let state = why.state("Deploying", &format!("v{number} is rolling out"));
             Ok(State { hint: closed_port::hint(pass, release, &why)?, ..state })
         }
     }
@@ -297,15 +305,16 @@ fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailu
             let message = format!("v{} {}, v{live} returns{why}", failure.release, ending(&failure));
             State::new(AppPhase::Deploying, "Returning", message)
         }
-        (Some(failure), _) => {
-            State::new(AppPhase::Failed, &failure.reason, Subject::Release(failure.release).message(&failure.message))
+        (Some(RolloutFailure { release, reason, message, .. }), _) => {
+            let subject = ReadySubject { release: Some(release), ..ReadySubject::default() };
+            State::new(AppPhase::Failed, &reason, format!("v{release}: {message}")).about(subject)
         }
-        (None, Health::Failing(Finding { problem, hint, .. })) => State { hint, ..problem.into() },
+        (None, Health::Failing(Finding { problem, hint, .. })) => State { hint, subject: None, ..problem.into() },
         (None, Health::Waiting(why)) if is_waking(pass) => {
-            State::new(AppPhase::Deploying, "Waking", why.after(&format!("v{live} wakes")))
+            why.state("Waking", &format!("v{live} wakes"))
         }
         (None, Health::Waiting(why)) => {
-            State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{live} is live")))
+            why.state("Deploying", &format!("v{live} is live"))
         }
         (None, Health::Complete) => State::new(AppPhase::Running, "Running", format!("v{live} runs")),
     }

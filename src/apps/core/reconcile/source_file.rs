@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
-use crate::api::{App, AppPhase, Build, BuildPhase, label};
+use crate::api::{App, AppPhase, Build, BuildPhase, label, ReadySubject};
 use crate::rehearsal_request::is_rehearsal_build;
 use crate::settings_file::opening::Guards;
 use crate::settings_file::source::{Following, SourceFile};
@@ -47,7 +47,10 @@ pub(super) fn applied(pass: &Pass<'_>, build: &Build) -> Option<Result<App, Stat
     let folder = file.folder.clone();
     let mut app = match changed(pass, file, &following, build.spec.automatic) {
         Ok(app) => app,
-        Err(state) => return Some(Err(State { message: format!("build {number}: {}", state.message), ..state })),
+        Err(state) => {
+            let state = State { message: format!("build {number}: {}", state.message), ..state };
+            return Some(Err(state.about(ReadySubject { build: Some(number), ..ReadySubject::default() })));
+        }
     };
     Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
     let opened = sites::opened(&pass.app.spec, &app.spec);

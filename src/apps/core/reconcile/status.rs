@@ -6,17 +6,14 @@ use k8s_openapi::api::core::v1::{Event, EventSource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube_core::Resource as _;
 
-use super::context::{Pass, State};
+use super::context::{LONGEST_MESSAGE, Pass, State};
 use super::{Write, schedules};
 use crate::api::{
     AUTOSCALING, App, AppPhase, AppStatus, CertificateState, DOMAINS_READY, DRILL, DomainStatus, MANAGER, READY,
     WAITING_FOR_ACCEPTANCE, annotation,
 };
 use crate::connection::SOURCE;
-use crate::facts::REFUSED_KIND;
 use crate::preview::sleep::IDLE;
-
-const LONGEST_MESSAGE: usize = 1000;
 
 /// The conditions of an object. The time of the last transition stays while the answer does.
 pub(super) fn ready(old: &[Condition], holds: bool, reason: &str, message: &str, now: Timestamp) -> Vec<Condition> {
@@ -45,6 +42,7 @@ pub(super) fn note(pass: &mut Pass<'_>, state: State) {
     let ready = condition::new(READY, false, &state.reason, &state.message, None, pass.now);
     condition::set(&mut pass.status.conditions, ready);
     (pass.status.phase, pass.status.hint) = (Some(state.phase), state.hint);
+    pass.status.subject = state.subject.map(|subject| *subject);
 }
 
 pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {
@@ -59,7 +57,6 @@ pub(super) fn finish(pass: &mut Pass<'_>, mut state: State) {
     } else {
         pass.status.conditions.retain(|condition| condition.type_ != DRILL);
     }
-    pass.status.conditions.retain(|condition| condition.type_ != REFUSED_KIND);
     pass.status.project_id = Some(pass.id.clone());
     pass.plan.writes.extend(writes(pass.app, pass.status.clone(), &state, pass.now));
 }
@@ -90,12 +87,12 @@ pub(super) fn domains_ready(domains: &[DomainStatus], obstacle: Option<&str>, no
 /// trouble of a host, a schedule, an autoscaler or a followed branch.
 pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Timestamp) -> Vec<Write> {
     let before = condition::find(&status.conditions, READY).map(|ready| ready.reason.clone());
-    let others = [DOMAINS_READY, AUTOSCALING, SOURCE, DRILL, IDLE, REFUSED_KIND]
+    let others = [DOMAINS_READY, AUTOSCALING, SOURCE, DRILL, IDLE]
         .map(|kind| condition::find(&status.conditions, kind).cloned());
     let holds = matches!(state.phase, AppPhase::Running | AppPhase::Sleeping);
     status.conditions = ready(&status.conditions, holds, &state.reason, &state.message, now);
     status.conditions.extend(others.into_iter().flatten());
-    status.phase = Some(state.phase);
+    (status.phase, status.subject) = (Some(state.phase), state.subject.as_deref().cloned());
     status.hint = state.hint.as_ref().map(|hint| printable::line(hint, LONGEST_MESSAGE));
     status.observed_generation = app.metadata.generation;
     status.observed_request = app.metadata.annotations.as_ref().and_then(|all| all.get(annotation::REQUEST)).cloned();

@@ -13,7 +13,6 @@ use super::{Question, Write, held_release, openness, policy_wait, quota, replica
 use super::{host_names, once, prestart, revision, upstreams};
 use crate::api::{Access, annotation, label};
 use crate::config::RoutingMode;
-use crate::marker::Subject;
 use crate::render::Pace;
 use crate::validate::{self, Problem, WEB};
 use crate::{edge, project, render};
@@ -152,7 +151,7 @@ fn route(pass: &mut Pass<'_>, objects: &mut Vec<Value>) -> Step<Option<Problem>>
     hosts.insert(0, own);
     pass.status.url = Some(format!("http://{}", hosts[0]));
     objects.push(render::route(&pass.metadata(service), &hosts, routing));
-    Ok(taken.first().map(|host| Problem::new("HostTaken", Subject::Host(host).message("belongs to another project"))))
+    Ok(taken.first().map(|host| Problem::host_taken(host, "belongs to another project")))
 }
 
 /// An annotation that is a number.

@@ -49,12 +49,6 @@ pub fn text(rehearsal: &Rehearsal) -> String {
     format!("{}\n{}", findings.trim_end(), outline.ending()).trim_end().into()
 }
 
-/// Whether a report of [`text`] says that the rehearsal has passed, or `None` for any other text. The released event
-/// carries only text, and the answer only chooses a mark on the terminal.
-pub fn read_verdict(report: &str) -> Option<bool> {
-    Some(report.lines().next()?.strip_prefix("Rehearsal r")?.ends_with(" has passed."))
-}
-
 /// The report for a pull request. It names no person, and is a code block, so nothing in it acts as markup or a
 /// mention.
 pub fn markdown(rehearsal: &Rehearsal) -> String {

@@ -1,7 +1,6 @@
 //! What the verbs say and refuse about a switch to other data. Shell.
 
 use bko_apps_core::api::{App, Release, annotation};
-use bko_apps_core::marker::MOVES;
 use bko_apps_core::switches::{self, between};
 use bko_apps_core::volume_moves;
 use bko_base::error::{Code, Failure};
@@ -39,7 +38,7 @@ fn keep_restored_volumes(app: &App, deploy: &Deploy) -> Outcome {
 pub(crate) fn events(live: Option<&Release>, new: &Release) -> Vec<Event> {
     let switches = between(live.map_or(&[][..], |live| &live.spec.bindings[..]), &new.spec.bindings);
     let event = if new.spec.rollback_to.is_some() { Event::Warning } else { Event::Step };
-    let moves = switches.iter().map(|switch| event(MOVES.write([&new.spec.number, &switch])));
+    let moves = switches.iter().map(|switch| event(format!("v{} moves {switch}", new.spec.number)));
     moves.chain(kept_images(new).map(Event::Warning)).collect()
 }
 

@@ -15,7 +15,7 @@ use super::follow::Live;
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::deploy::ops::store;
-use crate::ops::{Event, Outcome, POLL_INTERVAL, usage};
+use crate::ops::{Event, Outcome, POLL_INTERVAL, StageKind, usage};
 
 #[derive(Subcommand)]
 pub(crate) enum RegistryVerb {
@@ -87,8 +87,9 @@ pub(crate) async fn upload(cli: &Cli, app: &Backend, archive: &Archive) -> Outco
         return send(app, archive, tell).await;
     };
     let show = live.events();
-    show(Event::Step(title.clone()));
-    let sending = Box::pin(send(app, archive, |sent| show(Event::Step(format!("{title}: {} sent", size(sent))))));
+    show(Event::titled(StageKind::Other, &title));
+    let show_sent = |sent| show(Event::stage(title.clone(), StageKind::Other, &title, &format!("{} sent", size(sent))));
+    let sending = Box::pin(send(app, archive, show_sent));
     live.during(sending, |sent| if sent.is_ok() { Mark::Ready } else { Mark::Failed }).await
 }
 

@@ -5,7 +5,6 @@ mod databases;
 use std::fmt::{self, Display, Formatter};
 
 use bko_apps_core::api::{App, AppPhase, AppStatus, BuildFailure, Release};
-use bko_apps_core::marker::Subject;
 use bko_apps_core::root;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -30,14 +29,16 @@ impl Cause {
     /// What else is known of this reason and message.
     pub(crate) async fn of(ctx: &Context, status: &AppStatus, reason: &str, message: &str) -> Self {
         let (app, cause) = (&ctx.name, Self { reason: reason.into(), message: message.into(), ..Self::default() });
-        if let Some(failure) = status.failure.clone().filter(|it| Subject::Release(it.release).matches(message)) {
+        let is_of_status = status.phase == Some(AppPhase::Failed) && ready(&status.conditions) == (reason, message);
+        let subject = status.subject.clone().filter(|_| is_of_status).unwrap_or_default();
+        if let Some(failure) = status.failure.clone().filter(|failure| subject.release == Some(failure.release)) {
             let mut hints = Vec::from_iter(failure.hint);
             if reason == "ReleaseCommandFailed" {
                 hints.extend(databases::hints(ctx, failure.release, status.live_release).await);
             }
             return Self { tail: failure.log_tail, hint: (!hints.is_empty()).then(|| hints.join("; ")), ..cause };
         }
-        if let Some(number) = status.latest_build.filter(|number| Subject::Build(*number).matches(message))
+        if let Some(number) = subject.build
             && let Ok(Some(build)) = ctx.build(number).await
             && let Some(failure) = build.status.and_then(|status| status.failure)
         {

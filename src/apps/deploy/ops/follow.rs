@@ -11,9 +11,7 @@ pub(crate) mod standing;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bko_apps_core::api::{
-    App, AppPhase, AppStatus, CertificateState, Rehearsal, Release, WAITING_FOR_ACCEPTANCE, annotation, label,
-};
+use bko_apps_core::api::{App, AppPhase, AppStatus, CertificateState, Rehearsal, Release, WAITING_FOR_ACCEPTANCE, annotation, label, RehearsalPhase};
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
 use bko_apps_data_core::rehearsal_report;
@@ -32,7 +30,7 @@ use crate::data::ops::switches;
 use crate::ops::context::{
     Context, Outcome, POLL_INTERVAL, Reason, SILENCE_TIMEOUT, because, instant, ready, unanswered,
 };
-use crate::ops::event::Event;
+use crate::ops::event::{Event, StageKind};
 use crate::projects::ops::inspect::{Info, Types, scaling_warning};
 
 /// How long a deploy waits for the first certificate of the app's own host.
@@ -205,7 +203,7 @@ impl Request {
             && own.certificate == Some(CertificateState::Issuing)
             && start.elapsed() < CERTIFICATE_TIMEOUT
         {
-            self.emit_once("step", Event::Step(format!("Waiting for the certificate of {}", own.host)));
+            self.emit_once("step", Event::titled(StageKind::Other, &format!("Waiting for the certificate of {}", own.host)));
             tokio::time::sleep(POLL_INTERVAL).await;
             if let Ok(Some(App { status: Some(now), .. })) = self.ctx.get::<App>(&self.ctx.name).await {
                 status.domains = now.domains;
@@ -289,7 +287,10 @@ impl Request {
 /// The report of a rehearsal. The App's status has the verdict, so a request does not fail without it.
 async fn report(ctx: &Context, number: u32) -> Event {
     match ctx.get::<Rehearsal>(&project::rehearsal(&ctx.name, number)).await {
-        Ok(Some(rehearsal)) => Event::Notice(rehearsal_report::text(&rehearsal)),
+        Ok(Some(rehearsal)) => Event::Rehearsed {
+            passed: rehearsal.phase() == RehearsalPhase::Passed,
+            notice: rehearsal_report::text(&rehearsal),
+        },
         Ok(None) | Err(_) => Event::Warning(format!(
             "cannot read the report of r{number}; if the Role is from an earlier version, update it with \
                  `bko-install app create {}`",

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{AppStatus, RunResult, ScheduleStatus, ScheduledRun};
-use bko_apps_core::marker;
+use bko_apps_core::api::{AppStatus, RunResult, ScheduleStatus, ScheduledRun, NotStarted};
 use bko_base::clock::Clock;
 use bko_base::{elapsed, table};
 use clap::{Args, Subcommand};
@@ -102,16 +101,16 @@ async fn start(cli: &Cli, app: &Backend, process: &str, wait: bool) -> Outcome {
     let run = ended(app, process, run).await?;
     let how = run.message.as_deref().unwrap_or("has finished");
     if run.result != Some(RunResult::Succeeded) {
-        return Err(failed(format!("the run of {process} {how}")).hint(hint(how, process, &logs)));
+        return Err(failed(format!("the run of {process} {how}")).hint(hint(run.not_started, process, &logs)));
     }
     cli.print(&run, &format!("The run of {process} {how}."))
 }
 
 /// A run that has never started has no log.
-fn hint(how: &str, process: &str, logs: &str) -> String {
-    if marker::RUN_NOT_STARTED.read(how).is_some() {
+fn hint(not_started: Option<NotStarted>, process: &str, logs: &str) -> String {
+    if not_started == Some(NotStarted::StartError) {
         format!("fix processes.{process}.command in shpyrd.yaml, or that program in the image, and deploy again")
-    } else if how == marker::RUN_NOT_SCHEDULED {
+    } else if not_started == Some(NotStarted::Unscheduled) {
         format!(
             "choose a smaller size with `bko-install app resize {process}=SIZE`, or ask an administrator for \
              another node or more quota"
@@ -223,12 +222,12 @@ mod tests {
 
     #[test]
     fn only_a_run_that_has_started_points_to_its_log() {
-        let hint = |how| hint(how, "typo", "the log");
+        let hint = |not_started| hint(not_started, "typo", "the log");
         assert!(
-            hint("could not start its command: the image does not contain \"nodee\"")
+            hint(Some(NotStarted::StartError))
                 .contains("processes.typo.command")
         );
-        assert!(hint("timed out, and may have lacked a node or a quota").contains("app resize typo=SIZE"));
-        assert_eq!(hint("failed with exit code 3"), "see the log");
+        assert!(hint(Some(NotStarted::Unscheduled)).contains("app resize typo=SIZE"));
+        assert_eq!(hint(None), "see the log");
     }
 }

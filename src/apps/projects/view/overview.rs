@@ -1,7 +1,6 @@
 //! An app at a glance. Pure.
 
 use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, InstanceExit, Process, ScheduleStatus, VolumePhase};
-use bko_apps_core::marker::Subject;
 use bko_apps_core::preview;
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate::RELEASE;
@@ -126,8 +125,7 @@ impl From<&Snapshot> for Overview {
     fn from(now: &Snapshot) -> Self {
         let (spec, status) = (&now.app.spec, &now.status);
         let latest = now.release(status.latest_release).filter(|_| status.latest_release != status.live_release);
-        let is_of_release =
-            |cause: &Cause| status.latest_release.is_some_and(|n| Subject::Release(n).matches(&cause.message));
+        let has_failed_release = now.cause.is_some() && status.subject.as_ref().is_some_and(|it| it.release.is_some());
         let mut warnings = crate::deploy::ops::unsaved::of_app(&now.app, now.release(status.latest_release));
         warnings.extend(scaling_warning(status));
         warnings.extend(source_warning(status));
@@ -151,7 +149,7 @@ impl From<&Snapshot> for Overview {
             live: now.release(status.live_release).map(|live| ReleaseSummary::of(live, now)),
             is_under_way: now.is_under_way(),
             can_restart: status.live_release.is_some() && latest.is_none(),
-            needs_rebuild: !now.cause.as_ref().is_some_and(is_of_release),
+            needs_rebuild: !has_failed_release,
             rollback_to: rollback_target(now),
             processes: processes(now),
             instances: now.instances.clone(),
@@ -238,16 +236,16 @@ mod tests {
 
     #[test]
     fn a_failed_release_is_tried_again_as_it_is_and_a_failed_build_is_built_again() {
-        let after = |latest: u32, message: &str| {
+        let after = |latest: u32, subject: serde_json::Value| {
             let releases = json!([{"spec": {"number": 2}}, {"spec": {"number": 1}}]);
             let mut now =
-                snapshot(json!({"status": {"liveRelease": 1, "latestRelease": latest}, "releases": releases}));
-            now.cause = Some(Cause { message: message.into(), ..Cause::default() });
+                snapshot(json!({"status": {"liveRelease": 1, "latestRelease": latest, "subject": subject}, "releases": releases}));
+            now.cause = Some(Cause::default());
             let app = Overview::from(&now);
             (app.needs_rebuild, app.can_restart, app.rollback_to)
         };
-        assert_eq!(after(2, "v2: web exits with 1"), (false, false, Some(1)));
-        assert_eq!(after(1, "build 2: RUN make"), (true, true, Some(1)));
+        assert_eq!(after(2, json!({"release": 2})), (false, false, Some(1)));
+        assert_eq!(after(1, json!({"build": 2})), (true, true, Some(1)));
     }
 
     #[test]

@@ -22,8 +22,9 @@ use crate::cli::session::Cli;
 use crate::deploy::cli::deploy::{self, SourceArgs};
 use crate::deploy::cli::follow::Live;
 use crate::deploy::ops::cause::Cause;
+use crate::deploy::ops::follow::progress::{capitalised, stage_of};
 use crate::logs::colour;
-use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
+use crate::ops::{Event, Outcome, POLL_INTERVAL, StageKind, failed, instant};
 use crate::projects::cli::inspect::rehearsal_json;
 use crate::rehearsals::ops::rehearsals;
 
@@ -95,7 +96,7 @@ pub(crate) async fn run(cli: &Cli, args: RehearseArgs) -> Outcome {
         None => Box::new(cli.events()),
     };
     let following = Box::pin(async {
-        let mut follower = Follower { app: &app, request: &request, emit: &*emit, last_step: String::new() };
+        let mut follower = Follower { app: &app, request: &request, emit: &*emit, last_step: None };
         tokio::select! {
             verdict = follower.follow() => verdict,
             _ = stops.next() => {
@@ -143,8 +144,8 @@ struct Follower<'a> {
     app: &'a Backend,
     request: &'a str,
     emit: &'a (dyn Fn(Event) + Send + Sync),
-    /// The progress message that was emitted last. Empty until the controller has answered.
-    last_step: String,
+    /// The step that was emitted last. Absent until the controller has answered.
+    last_step: Option<Event>,
 }
 
 impl Follower<'_> {
@@ -153,12 +154,12 @@ impl Follower<'_> {
         let (app, start, mut shown) = (self.app, instant(), None);
         loop {
             let answer = self.answer().await?;
-            if answer.is_none() && (!self.last_step.is_empty() || start.elapsed() > ANSWER_TIMEOUT) {
+            if answer.is_none() && (self.last_step.is_some() || start.elapsed() > ANSWER_TIMEOUT) {
                 return Err(self.unanswered());
             }
             if let Some(answer) = answer {
                 if is_building(&answer) {
-                    self.step(&answer.message);
+                    self.build_step(&answer);
                 }
                 if let Some(number) = answer.build.filter(|_| answer.build != shown && answer.reason != "Queued") {
                     shown = answer.build;
@@ -192,7 +193,7 @@ impl Follower<'_> {
 
     /// The error for a request that was never answered, or was replaced by a later one.
     fn unanswered(&self) -> Failure {
-        if self.last_step.is_empty() {
+        if self.last_step.is_none() {
             let why = format!("the controller has not answered this request in {} s", ANSWER_TIMEOUT.as_secs());
             failed(why).hint(
                 "a newer `app rehearse` may have replaced this request; otherwise run `bko-install cluster check`",
@@ -219,7 +220,7 @@ impl Follower<'_> {
     /// Emits the progress of a build until it has finished.
     async fn until_built(&mut self, number: u32) -> Outcome {
         while let Some(answer) = self.answer().await?.filter(|it| is_building(it) && it.build == Some(number)) {
-            self.step(&answer.message);
+            self.build_step(&answer);
             tokio::time::sleep(2 * POLL_INTERVAL).await;
         }
         tokio::time::sleep(LOG_DRAIN_TIMEOUT).await;
@@ -235,18 +236,21 @@ impl Follower<'_> {
                 return Ok(Verdict { build, cause: rehearsals::cause(&one), rehearsal: Some(one) });
             }
             if !one.message().is_empty() {
-                self.step(&format!("rehearsal r{number}: {}", one.message()));
+                let (title, note) = (format!("Rehearsal r{number}"), one.message());
+                self.step(Event::stage(format!("{title}: {note}"), StageKind::Other, &title, note));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Emits a progress message with a capital first letter, unless it repeats the previous one.
-    fn step(&mut self, sentence: &str) {
-        if self.last_step != sentence {
-            sentence.clone_into(&mut self.last_step);
-            let mut letters = sentence.chars();
-            (self.emit)(Event::Step(letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()));
+    fn build_step(&mut self, answer: &DryRunAnswer) {
+        self.step(stage_of(answer.subject.as_ref(), capitalised(&answer.message)));
+    }
+
+    /// Emits a step, unless it repeats the previous one.
+    fn step(&mut self, step: Event) {
+        if self.last_step.replace(step.clone()).as_ref() != Some(&step) {
+            (self.emit)(step);
         }
     }
 }

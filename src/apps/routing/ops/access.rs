@@ -1,11 +1,11 @@
 //! Who may open an app. Shell.
 
 use bko_apps_core::api::{Access, App, Exposure};
-use bko_apps_core::{facts, settings_file, validate};
+use bko_apps_core::{settings_file, validate};
 
 use super::domains::needs_edge;
 use crate::deploy::ops::change::{assign, observed};
-use crate::ops::context::{Context, Outcome, Reason, because, usage};
+use crate::ops::context::{Context, Outcome, Reason, because, ready, usage};
 
 /// What the App asks for.
 pub(crate) async fn get(ctx: &Context) -> Outcome<Access> {
@@ -43,6 +43,9 @@ pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) 
 
 async fn until_routed(ctx: &Context, app: &App) -> Outcome {
     let status = observed(ctx, app).await?.status.unwrap_or_default();
-    let Some(message) = facts::route_refusal(&status.conditions) else { return Ok(()) };
+    if status.subject.and_then(|subject| subject.kind).as_deref() != Some("Ingress") {
+        return Ok(());
+    }
+    let (_, message) = ready(&status.conditions);
     Err(because(Reason::Refused, format!("the change is saved in the App, but its route has not changed: {message}")))
 }

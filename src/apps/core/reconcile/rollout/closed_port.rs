@@ -6,8 +6,7 @@ use bko_base::printable;
 
 use super::container;
 use super::finding::Finding;
-use crate::api::Release;
-use crate::marker::{DETAILED, NOT_LISTENING};
+use crate::api::{Release, ProbeResult};
 use crate::reconcile::context::{Pass, Step};
 use crate::reconcile::masking;
 
@@ -23,11 +22,12 @@ const OWN_HOSTS: [&str; 8] = ["0.0.0.0", "127.0.0.1", "localhost", "[::]", "[::1
 /// The hint for a rollout that waits for `finding`, once that is a port that has stayed closed for half a minute.
 pub(super) fn hint(pass: &Pass<'_>, release: &Release, finding: &Finding<'_>) -> Step<Option<String>> {
     let (Some(pod), Some(usual)) = (finding.pod, &finding.hint) else { return Ok(None) };
-    let Some([name, seen]) = DETAILED.read(&finding.problem.message) else { return Ok(None) };
+    let closed = finding.problem.subject.as_ref().filter(|subject| subject.probe == Some(ProbeResult::ClosedPort));
+    let Some(name) = closed.and_then(|subject| subject.process.as_deref()) else { return Ok(None) };
     let running = container::status(pod).and_then(|status| status.state.as_ref()?.running.as_ref());
     let running_for = pass.age(running.and_then(|running| running.started_at.as_ref()));
     let expected = container::spec(pod).and_then(|spec| spec.ports.as_ref()?.first()).map(|port| port.container_port);
-    let Some(expected) = expected.filter(|_| running_for >= HINT_DELAY && NOT_LISTENING.read(seen).is_some()) else {
+    let Some(expected) = expected.filter(|_| running_for >= HINT_DELAY) else {
         return Ok(None);
     };
     let log = masking::clean(pass, release, pass.log(pod, LOG_LINES)?).unwrap_or_default();

@@ -2,6 +2,8 @@
 
 use k8s_openapi::api::core::v1::Pod;
 
+use crate::api::{AppPhase, ProbeResult, ReadySubject};
+use crate::reconcile::context::State;
 use crate::validate::Problem;
 
 /// The reason of all that is still waited for when the time is over.
@@ -35,8 +37,8 @@ pub(super) struct Finding<'a> {
 
 impl Finding<'_> {
     /// A finding with the usual hint for its reason, and no log to quote.
-    pub(super) fn obstacle(reason: &'static str, message: String) -> Self {
-        Self { problem: Problem::new(reason, message), hint: super::hints::of_reason(reason), pod: None }
+    pub(super) fn obstacle(problem: Problem) -> Self {
+        Self { hint: super::hints::of_reason(problem.reason), problem, pod: None }
     }
 
     /// A step of every rollout.
@@ -44,9 +46,24 @@ impl Finding<'_> {
         Problem::new(LATE, message).into()
     }
 
-    /// As the end of a sentence. Only trouble follows a colon, by which the command line knows what to show.
-    pub(super) fn after(&self, start: &str) -> String {
-        format!("{start}{} {}", if self.is_trouble() { ":" } else { ", and" }, self.problem.message)
+    /// Adds a calmer wording for the progress of a deploy, for a delay that many good starts have too.
+    pub(super) fn shown_as(mut self, detail: Option<String>, probe: Option<ProbeResult>) -> Self {
+        let subject = self.problem.subject.get_or_insert_default();
+        (subject.detail, subject.probe) = (detail, probe);
+        self
+    }
+
+    /// The finding as fields of the App's status.
+    pub(super) fn subject(&self) -> ReadySubject {
+        let mut subject = self.problem.subject.as_deref().cloned().unwrap_or_default();
+        subject.detail.get_or_insert_with(|| self.problem.message.clone());
+        subject
+    }
+
+    /// The state of a rollout that waits for this. Its message begins with `start`, and only trouble has a subject.
+    pub(super) fn state(&self, reason: &str, start: &str) -> State {
+        let state = |joint| State::new(AppPhase::Deploying, reason, format!("{start}{joint} {}", self.problem.message));
+        if self.is_trouble() { state(":").about(self.subject()) } else { state(", and") }
     }
 
     pub(super) fn is_trouble(&self) -> bool {

@@ -10,12 +10,12 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
-use super::finding::{Finding, Health, starts};
+use super::finding::{Finding, Health, LATE, starts};
 use super::{instance, stack, watch};
 use crate::api::{ProcessStatus, label};
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::{order, prestart, revision, workloads};
-use crate::validate::WEB;
+use crate::validate::{Problem, WEB};
 
 /// Judges the wanted workloads, and notes each process in the App's status.
 ///
@@ -137,9 +137,9 @@ fn stopping_predecessor<'a>(pass: &Pass<'_>, name: &str, live: &Deployment) -> S
     if strategy != Some("Recreate") || !pass.pods()?.iter().any(is_stopping) {
         return Ok(None);
     }
-    let message = format!("{name}: waiting for the old instance to stop, which may take its whole stopTimeout");
+    let problem = Problem::of_process(LATE, name, "waiting for the old instance to stop, which may take its whole stopTimeout");
     let hint = "make the process exit on SIGTERM or lower its stopTimeout, and check the old instance's node";
-    Ok(Some(Health::Waiting(Finding { hint: Some(hint.into()), ..Finding::progress(message) })))
+    Ok(Some(Health::Waiting(Finding { problem, hint: Some(hint.into()), pod: None })))
 }
 
 /// Why the API server takes no pod of a Deployment.
@@ -150,7 +150,7 @@ fn refusal<'a>(pass: &Pass<'_>, name: &str, live: &Deployment) -> Option<Health<
     let reason = if said.contains("quota") { "QuotaExceeded" } else { "Misconfigured" };
     // Each refusal names another pod.
     let why = said.split_once("is forbidden: ").map_or(said, |(_, why)| why);
-    let finding = Finding::obstacle(reason, format!("{name}: {why}"));
+    let finding = Finding::obstacle(Problem::of_process(reason, name, why));
     // A Deployment still shows the refusals of its last change when a rollout or a return begins.
     let returning_since = pass.status.failure.as_ref().filter(|one| one.returned).and_then(|one| one.at.as_ref());
     let began = pass.status.rolling_since.as_ref().or(returning_since);

@@ -10,8 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::container::{self, last_exit, status};
 use super::finding::{Finding, Health, LATE, starts};
 use super::{hints, probe, room};
-use crate::api::{InstanceExit, label};
-use crate::marker::CANNOT_PULL;
+use crate::api::{InstanceExit, label, ProbeResult};
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::{masking, prestart};
 use crate::render::{AGENT_CONTAINER, FILL_CONTAINER, WAIT_CONTAINER};
@@ -67,7 +66,8 @@ pub(super) fn redirected<'a>(pass: &Pass<'a>, pods: &[&'a Pod], name: &str) -> S
     let Some(said) = warning.and_then(|event| event.message.as_deref()) else { return Ok(None) };
     let release = pass.release(pass.status.target_release);
     let quote = |text: &str| release.and_then(|release| masking::clean(pass, release, text)).unwrap_or_default();
-    Ok(Some(Health::Waiting(Finding::obstacle(LATE, format!("{name}: {}", probe::explain_pass(path, said, &quote))))))
+    let finding = Finding::obstacle(Problem::of_process(LATE, name, &probe::explain_pass(path, said, &quote)));
+    Ok(Some(Health::Waiting(finding.shown_as(None, Some(ProbeResult::Redirect)))))
 }
 
 /// Why a container could not start, or that it exceeded a limit: the ends in which its program had no say.
@@ -120,8 +120,8 @@ impl<'a> Instance<'a, '_> {
     fn health(&self) -> Health<'a> {
         let (name, trouble) = (self.name, pod::trouble([self.pod]));
         if let Some(Trouble { why: Why::Failed, detail, .. }) = &trouble {
-            let message = format!("{name}: the node terminated an instance: {detail}");
-            return Health::Waiting(Finding::obstacle(LATE, message));
+            let what = format!("the node terminated an instance: {detail}");
+            return Health::Waiting(Finding::obstacle(Problem::of_process(LATE, name, &what)));
         }
         if let Some(Trouble { why: Why::Crash(_), .. }) = &trouble
             && let Some(finding) = unfilled(self.pod, name, self.quote)
@@ -154,8 +154,10 @@ impl<'a> Instance<'a, '_> {
                 let problem = Problem::new("Misconfigured", format!("{name}: {seen}"));
                 return Health::Failing(Finding { problem, hint: Some(hint), pod: None });
             }
-            let problem = Problem::new(LATE, format!("{name}: {seen}"));
-            return Health::Waiting(Finding { problem, hint: Some(hint), pod: Some(self.pod) });
+            let problem = Problem::of_process(LATE, name, &seen.to_string());
+            let detail = seen.awaited().map(|awaited| format!("{name}: waiting for {awaited}"));
+            let probe = matches!(seen, probe::Seen::ClosedPort(_)).then_some(ProbeResult::ClosedPort);
+            return Health::Waiting(Finding { problem, hint: Some(hint), pod: Some(self.pod) }.shown_as(detail, probe));
         }
         match trouble.filter(|_| state.is_none_or(|state| state.running.is_none())) {
             Some(trouble) if ends == 0 || trouble.why != Why::Unready => self.pending(&trouble),
@@ -196,7 +198,7 @@ impl<'a> Instance<'a, '_> {
         })
     }
 
-    fn probed(&self) -> (String, String) {
+    fn probed(&self) -> (probe::Seen, String) {
         // A port is also closed while its program ends and begins again, which must not hide what it has answered.
         let answered = self.said("Unhealthy").find(|said| !said.contains("connection refused"));
         let said = answered.filter(|_| self.overran_start().is_some()).or_else(|| self.said("Unhealthy").next());
@@ -246,11 +248,12 @@ impl<'a> Instance<'a, '_> {
                 let is_final = on_node >= PULL_TIMEOUT && !self.may_yet_pull();
                 // The cause comes last, after the image's name in quotes, several times over.
                 let cause = detail.rsplit_once("\": ").filter(|_| !is_final).map_or(&**detail, |(_, cause)| cause);
-                (Finding::obstacle("ImagePull", CANNOT_PULL.write([&name, &cause])), is_final)
+                let problem = Problem::of_process("ImagePull", name, &format!("its node cannot pull the image: {cause}"));
+                (Finding::obstacle(problem).shown_as(Some(format!("{name}: pulling the image")), None), is_final)
             }
             Why::Config => {
                 let message = format!("{name} cannot start: {}", (self.quote)(detail));
-                (Finding::obstacle("Misconfigured", message), on_node >= OBSTACLE_TIMEOUT)
+                (Finding::obstacle(Problem::new("Misconfigured", message)), on_node >= OBSTACLE_TIMEOUT)
             }
             Why::Unschedulable => {
                 let finding = room::explain(self.pod, name, detail);
@@ -258,7 +261,7 @@ impl<'a> Instance<'a, '_> {
                 (finding, is_final)
             }
             _ if on_node < OBSTACLE_TIMEOUT => return starts(name),
-            _ => (Finding::obstacle(LATE, format!("{name}: {}", self.delay(detail))), false),
+            _ => (Finding::obstacle(Problem::of_process(LATE, name, &self.delay(detail))), false),
         };
         let is_late = age >= self.deadline && pod::phase(self.pod) == "Pending";
         if is_final || is_late { Health::Failing(finding) } else { Health::Waiting(finding) }

@@ -1,16 +1,51 @@
 //! What a health check saw, from the kubelet's Event, and what to do about it.
 
+use std::fmt::{self, Display, Formatter};
+
 use bko_base::printable;
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction};
 
 use super::hints;
-use crate::marker::{LATE_REDIRECT, NO_ANSWER, NOT_LISTENING, NOT_PASSED, ONLY_REDIRECTS};
 
 const LONGEST_OUTPUT: usize = 300;
 /// What frameworks answer to a host that they do not know.
 const HOST_REFUSALS: [&str; 3] = ["400", "403", "421"];
 
-/// What it saw, and a hint. `said` is the message of the last Event `Unhealthy`, and `has_grace` whether the process
+/// The last result of a health check that has not passed.
+pub(super) enum Seen {
+    /// The check with this description has no result yet.
+    Pending(String),
+    ClosedPort(i32),
+    Timeout { request: String, seconds: i32 },
+    /// Any other failure, as a sentence.
+    Failure(String),
+}
+
+impl Seen {
+    /// What a rollout waits for, if many good starts have this result too.
+    pub(super) fn awaited(&self) -> Option<String> {
+        match self {
+            Self::Pending(check) => Some(check.clone()),
+            Self::ClosedPort(port) => Some(format!("it to listen on port {port}")),
+            // A server such as gunicorn listens before its workers have started.
+            Self::Timeout { request, seconds } => Some(format!("{request} to respond within {seconds} s")),
+            Self::Failure(_) => None,
+        }
+    }
+}
+
+impl Display for Seen {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pending(check) => write!(f, "{check} has not passed"),
+            Self::ClosedPort(port) => write!(f, "nothing listens on port {port}"),
+            Self::Timeout { request, seconds } => write!(f, "{request} gave no answer within {seconds} s"),
+            Self::Failure(sentence) => f.write_str(sentence),
+        }
+    }
+}
+
+/// What the check saw, and a hint. `said` is the message of the last Event `Unhealthy`, and `has_grace` whether the process
 /// has a `gracePeriod`.
 pub(super) fn explain(
     name: &str,
@@ -18,7 +53,7 @@ pub(super) fn explain(
     has_grace: bool,
     said: Option<&str>,
     quote: &dyn Fn(&str) -> String,
-) -> (String, String) {
+) -> (Seen, String) {
     let is_readiness = said.is_some_and(|said| said.starts_with("Readiness"));
     let probe = container.and_then(|one| {
         let (startup, readiness) = (one.startup_probe.as_ref(), one.readiness_probe.as_ref());
@@ -46,15 +81,15 @@ pub(super) fn explain(
         };
         if let Some(why) = seen.and_then(of_runtime).map(quoted) {
             let why = hints::of_start_error(&why, name).map_or(why, |(why, _)| why);
-            return (format!("the health check cannot run: {why}"), install);
+            return (Seen::Failure(format!("the health check cannot run: {why}")), install);
         }
         // As dash, bash and the launcher of buildpacks say it.
         let is_not_found = |seen: &str| seen.ends_with(": not found") || seen.ends_with(": command not found");
         let is_missing = seen.is_some_and(|seen| is_not_found(seen) || seen.contains(hints::LAUNCH_FAILED));
         let seen = match seen.map(quoted).filter(|output| !output.is_empty()) {
-            Some(output) => format!("the health check command failed: {output}"),
-            None if seen.is_none() => NOT_PASSED.write([&"the health check command"]),
-            None => "the health check command failed without output".into(),
+            Some(output) => Seen::Failure(format!("the health check command failed: {output}")),
+            None if seen.is_none() => Seen::Pending("the health check command".into()),
+            None => Seen::Failure("the health check command failed without output".into()),
         };
         return (seen, if is_missing { install } else { format!("{mend}; {slow}") });
     }
@@ -72,17 +107,17 @@ pub(super) fn explain(
         let seen = if is_endless(why) {
             format!("{asked} redirects in a loop, last to {target}")
         } else if is_timeout(why) {
-            LATE_REDIRECT.write([&asked, &target, &timeout])
+            format!("{asked} redirects to {target}, which gave no answer within {timeout} s")
         } else {
             format!("{asked} redirects to {target}, which failed: {}", quoted(why))
         };
         let hint = if get.and_then(host).is_some() { answer_200 } else { format!("{host_hint}; or {answer_200}") };
-        return (seen, hint);
+        return (Seen::Failure(seen), hint);
     }
     if let Some((_, code)) = seen.and_then(|seen| seen.split_once("statuscode: ")) {
         let code: String = code.chars().take_while(char::is_ascii_digit).collect();
         let other = if HOST_REFUSALS.contains(&code.as_str()) { host_hint } else { slow };
-        return (format!("{asked} answered {code}"), format!("{answer_200}; {other}"));
+        return (Seen::Failure(format!("{asked} answered {code}")), format!("{answer_200}; {other}"));
     }
     // The kubelet names the address that it has asked, and that is in brackets where pods have IPv6.
     let is_ipv6 = seen.is_some_and(|seen| seen.contains("tcp ["));
@@ -90,17 +125,17 @@ pub(super) fn explain(
     let other_port = format!("set your port as {} in shpyrd.yaml", key("port"));
     let listen = format!("listen on {address}, and on the port in $PORT, or {other_port}; {slow}");
     match seen {
-        None if probe.is_none() => ("the instance is running, but its node does not report it as ready".into(), slow),
-        None => (NOT_PASSED.write([&format!("the health check of {asked}")]), listen),
-        Some(seen) if seen.contains("connection refused") => (NOT_LISTENING.write([&format!("port {port}")]), listen),
+        None if probe.is_none() => (Seen::Failure("the instance is running, but its node does not report it as ready".into()), slow),
+        None => (Seen::Pending(format!("the health check of {asked}")), listen),
+        Some(seen) if seen.contains("connection refused") => (Seen::ClosedPort(port), listen),
         Some(seen) if is_timeout(seen) => (
-            NO_ANSWER.write([&asked, &timeout]),
+            Seen::Timeout { request: asked, seconds: timeout },
             format!("make the app respond sooner, or raise {} in shpyrd.yaml; {slow}", key("healthCheck.timeout")),
         ),
         Some(seen) => {
             // Go puts the URL first, with the address of this one pod.
             let why = quoted(seen.split_once("\": ").map_or(seen, |(_, why)| why));
-            (format!("{asked} failed: {why}"), format!("make the app serve plain HTTP on port {port}; {slow}"))
+            (Seen::Failure(format!("{asked} failed: {why}")), format!("make the app serve plain HTTP on port {port}; {slow}"))
         }
     }
 }
@@ -161,6 +196,6 @@ pub(super) fn explain_pass(path: &str, said: &str, quote: &dyn Fn(&str) -> Strin
     let rest = ["href=\"", "Redirecting to "].iter().find_map(|before| Some(said.split_once(before)?.1));
     let url = rest.and_then(|rest| rest.split(['"', '<', ' ', '\n']).next()).filter(|url| url.starts_with("http"));
     let target = url.map_or_else(|| "a full URL".into(), |url| printable::line(without_query(url), LONGEST_OUTPUT));
-    let redirect = ONLY_REDIRECTS.write([&format!("GET {path}"), &target]);
+    let redirect = format!("GET {path} passes only as a redirect to {target}");
     format!("{redirect}, which is not followed; an app that forces HTTPS must trust X-Forwarded-Proto")
 }

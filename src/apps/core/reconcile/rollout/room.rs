@@ -35,5 +35,5 @@ pub(super) fn explain<'a>(pod: &Pod, name: &str, said: &str) -> Finding<'a> {
             "ask the cluster's administrator for a suitable node".into(),
         )
     };
-    Finding { problem: Problem::new(reason, format!("{name}: {why}")), hint: Some(hint), pod: None }
+    Finding { problem: Problem::of_process(reason, name, &why), hint: Some(hint), pod: None }
 }

@@ -54,7 +54,7 @@ fn failed_run<'a>(pass: &Pass<'a>, name: &str, failure: &str, pod: Option<&'a Po
         Some(exit) => format!("exited with code {}", exit.exit_code),
         None => format!("failed: {failure}"),
     };
-    Finding { pod, ..Finding::obstacle(RUN_ONCE_FAILED, format!("{name} {how}")) }
+    Finding { pod, ..Finding::obstacle(Problem::new(RUN_ONCE_FAILED, format!("{name} {how}"))) }
 }
 
 /// Judges an instance. In a stack it may be older than the release, and its restarts of long ago are no fault. A new

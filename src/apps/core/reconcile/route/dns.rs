@@ -29,8 +29,8 @@ pub(super) struct Claim<'a, 'p> {
 pub(super) struct Finding {
     pub(super) state: DnsState,
     pub(super) answer: Option<String>,
-    /// The addresses that `answer` shows.
-    pub(super) addresses: Vec<IpAddr>,
+    /// The addresses beside the edge's, such as an AAAA record for an edge that has only IPv4.
+    pub(super) surplus: Vec<IpAddr>,
     pub(super) is_proved: bool,
     /// It leads elsewhere while its TXT record names the project, as a host behind a CDN does.
     pub(super) is_fronted: bool,
@@ -60,8 +60,8 @@ impl Claim<'_, '_> {
         let Some(found) = self.pass.observed.answers.dns.as_ref().and_then(|all| all.get(self.host)) else {
             let told = old.map(|old| {
                 let is_fronted = old.dns == DnsState::Wrong && old.reason.is_none();
-                let addresses = stored_addresses(old.answer.as_deref().unwrap_or_default());
-                Finding { state: old.dns, answer: old.answer.clone(), addresses, is_proved: false, is_fronted }
+                let surplus = old.surplus_addresses.iter().filter_map(|text| text.parse().ok()).collect();
+                Finding { state: old.dns, answer: old.answer.clone(), surplus, is_proved: false, is_fronted }
             });
             return told.unwrap_or_default();
         };
@@ -79,8 +79,8 @@ impl Claim<'_, '_> {
             Some(true) if !self.names_another(found) => DnsState::Missing,
             _ => DnsState::Wrong,
         };
-        let (answer, addresses) = (shown(found), shown_addresses(found));
-        Finding { state, answer, addresses, is_proved, is_fronted: is_proved && state == DnsState::Wrong }
+        let (answer, surplus) = (shown(found), self.surplus(shown_addresses(found)).unwrap_or_default());
+        Finding { state, answer, surplus, is_proved, is_fronted: is_proved && state == DnsState::Wrong }
     }
 
     /// Whether DNS shows today that the host is the app's. Anybody may claim a local one.
@@ -104,14 +104,19 @@ impl Claim<'_, '_> {
         is_decided.then_some(is_hit || (was_ok && is_unsteady && found.aliases.is_empty()))
     }
 
-    /// Advice for a host with addresses beside the edge's, such as an AAAA record for an edge that has only IPv4.
-    pub(super) fn surplus_advice(&self, addresses: &[IpAddr]) -> Option<String> {
+    /// The addresses that are not the edge's. `None` unless at least one is.
+    fn surplus(&self, mut addresses: Vec<IpAddr>) -> Option<Vec<IpAddr>> {
         // A load balancer with a name has addresses that we do not know.
         let known = self.pass.observed.edge.addresses.iter().map(|text| text.parse::<IpAddr>().ok());
-        let known = known.collect::<Option<Vec<_>>>()?;
-        let surplus = Vec::from_iter(addresses.iter().filter(|found| !known.contains(found)).map(address_record));
-        (surplus.len() < addresses.len() && !surplus.is_empty()).then(|| {
-            let (surplus, host) = (surplus.join(" and "), self.host);
+        let (known, count) = (known.collect::<Option<Vec<_>>>()?, addresses.len());
+        addresses.retain(|address| !known.contains(address));
+        (addresses.len() < count).then_some(addresses)
+    }
+
+    /// Advice for a host with [`Finding::surplus`] addresses.
+    pub(super) fn surplus_advice(&self, surplus: &[IpAddr]) -> Option<String> {
+        (!surplus.is_empty()).then(|| {
+            let (surplus, host) = (Vec::from_iter(surplus.iter().map(address_record)).join(" and "), self.host);
             format!("DNS also resolves {host} to {surplus}: remove that, unless it also points to the edge")
         })
     }
@@ -166,27 +171,6 @@ fn address_record(address: &IpAddr) -> String {
     format!("{} {address}", if address.is_ipv4() { "A" } else { "AAAA" })
 }
 
-/// The addresses in the records that [`shown`] has written. The released status keeps them in no other form.
-fn stored_addresses(answer: &str) -> Vec<IpAddr> {
-    answer.split(", ").map_while(|record| record.split_once(' ')?.1.parse().ok()).collect()
-}
-
 fn record(kind: &str, name: &str, value: &str) -> DnsRecord {
     DnsRecord { r#type: kind.into(), name: name.into(), value: value.into() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_addresses_of_a_stored_answer_are_read_back() {
-        let addresses = ["192.0.2.1", "2001:db8::1"].map(|text| text.parse::<IpAddr>().unwrap());
-        let found = HostRecords {
-            addresses: addresses.into(),
-            texts: ["a, A 192.0.2.2, b".to_owned()].into(),
-            ..HostRecords::default()
-        };
-        assert_eq!(stored_addresses(&shown(&found).unwrap()), addresses);
-    }
 }

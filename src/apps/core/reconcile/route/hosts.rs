@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::dns::{self, Claim};
 use crate::api::{DnsState, DomainStatus};
-use crate::marker::Subject;
 use crate::reconcile::Question;
 use crate::reconcile::context::{Pass, Step, ask};
 use crate::validate::{self, Problem};
@@ -99,8 +98,7 @@ fn refuse_taken(pass: &Pass<'_>, all: &mut [Checked<'_>]) -> Step {
         None => return ask(Question::Hosts(asked)),
     };
     for (host, fault) in all.iter_mut().flatten().filter(|(host, _)| taken.iter().any(|other| other == host)) {
-        let message = Subject::Host(host).message("belongs to another project: remove it from one of the two");
-        *fault = Some(Problem::new("HostTaken", message));
+        *fault = Some(Problem::host_taken(host, "belongs to another project: remove it from one of the two"));
     }
     Ok(())
 }
@@ -130,7 +128,7 @@ fn accepted(claim: &Claim<'_, '_>, is_routed: bool) -> DomainStatus {
     let mend = if wanted.is_empty() { "point it to the edge".into() } else { format!("set {}", wanted.join(" and ")) };
     let answer = finding.answer.as_deref().unwrap_or("nothing");
     let (reason, message) = match finding.state {
-        DnsState::Ok => (None, claim.surplus_advice(&finding.addresses)),
+        DnsState::Ok => (None, claim.surplus_advice(&finding.surplus)),
         DnsState::Unknown => (None, (!served).then(|| format!("the DNS lookup of {host} has not finished yet"))),
         // Until a host is served, a missing record is only the next step.
         DnsState::Missing => (served.then_some("DnsMissing"), Some(format!("{host} has no DNS record: {mend}"))),
@@ -146,6 +144,7 @@ fn accepted(claim: &Claim<'_, '_>, is_routed: bool) -> DomainStatus {
         address: claim.pass.observed.edge.addresses.first().cloned(),
         dns: finding.state,
         answer: finding.answer,
+        surplus_addresses: finding.surplus.iter().map(ToString::to_string).collect(),
         records,
         // The platform's own names are the administrator's, and a resolver inside the cluster may not know them.
         reason: reason.filter(|_| !is_own).map(Into::into),

@@ -9,8 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube_core::ResourceExt as _;
 use serde_json::Value;
 
-use crate::api::{InstanceExit, RunResult, ScheduleStatus, ScheduledRun, label};
-use crate::marker::{RUN_NOT_SCHEDULED, RUN_NOT_STARTED};
+use crate::api::{InstanceExit, RunResult, ScheduleStatus, ScheduledRun, label, NotStarted};
 use crate::reconcile::context::{Pass, Step, label};
 use crate::reconcile::rollout::hints;
 use crate::reconcile::{Write, masking};
@@ -102,13 +101,17 @@ fn concluded(
 ) -> ScheduledRun {
     let exit = job::last_exit(pods, container);
     let of_pod = pods.iter().find_map(|pod| pod.status.as_ref()?.reason.as_deref());
+    let mut not_started = None;
     let (result, message) = match (failure, run.result, exit) {
         (None, ..) => (RunResult::Succeeded, "succeeded".to_owned()),
         (_, Some(RunResult::Stopped), _) => (RunResult::Stopped, "was stopped".into()),
         (_, Some(RunResult::Replaced), _) => (RunResult::Replaced, "was replaced by a release".into()),
         _ if of_pod == Some(LATE) => (RunResult::TimedOut, "timed out".into()),
         // The Job's deadline is the later one, so no node has had its pod for all that time.
-        (Some(why), ..) if why.starts_with(LATE) => (RunResult::TimedOut, RUN_NOT_SCHEDULED.into()),
+        (Some(why), ..) if why.starts_with(LATE) => {
+            not_started = Some(NotStarted::Unscheduled);
+            (RunResult::TimedOut, "timed out, and may have lacked a node or a quota".into())
+        }
         (.., Some(exit)) if exit.reason.as_deref() == Some("OOMKilled") => {
             (RunResult::Failed, "ran out of memory".into())
         }
@@ -116,7 +119,8 @@ fn concluded(
             let said = quote(pod::start_error(exit).unwrap_or_default());
             let why = hints::of_start_error(&said, container).map_or(said, |(why, _)| why);
             let colon = if why.is_empty() { "" } else { ": " };
-            (RunResult::Failed, RUN_NOT_STARTED.write([&format!("{colon}{}", printable::line(&why, 300))]))
+            not_started = Some(NotStarted::StartError);
+            (RunResult::Failed, format!("could not start its command{colon}{}", printable::line(&why, 300)))
         }
         (.., Some(exit)) if of_pod.is_none() => {
             (RunResult::Failed, format!("failed with exit code {}", exit.exit_code))
@@ -128,7 +132,7 @@ fn concluded(
         }
     };
     let exit_code = if failure.is_none() { Some(0) } else { exit.map(|exit| exit.exit_code) };
-    ScheduledRun { result: Some(result), exit_code, message: Some(message), ..run }
+    ScheduledRun { result: Some(result), exit_code, not_started, message: Some(message), ..run }
 }
 
 #[cfg(test)]
@@ -148,7 +152,8 @@ mod tests {
             let run = ScheduledRun { result: ended_as, ..ScheduledRun::default() };
             let quote = |text: &str| text.replace("hunter2", "***");
             let run = concluded(run, failure, &[&json::from_value(&pod).unwrap()], "report", &quote);
-            format!("{:?}: {}", run.result.unwrap(), run.message.unwrap())
+            let not_started = run.not_started.map(|why| format!(" ({why:?})")).unwrap_or_default();
+            format!("{:?}{not_started}: {}", run.result.unwrap(), run.message.unwrap())
         };
         let (failed, stopped, code) = (Some("BackoffLimitExceeded"), Some(RunResult::Stopped), json!({"exitCode": 3}));
         assert_eq!(told(None, failed, None, code.clone()), "Failed: failed with exit code 3");
@@ -158,7 +163,7 @@ mod tests {
             "Failed: ran out of memory"
         );
         assert_eq!(told(None, failed, Some(LATE), json!({"exitCode": 0})), "TimedOut: timed out");
-        assert!(told(None, Some(LATE), None, Value::Null).starts_with("TimedOut: timed out, and may have lacked"));
+        assert!(told(None, Some(LATE), None, Value::Null).starts_with("TimedOut (Unscheduled): timed out, and may have lacked"));
         assert_eq!(told(stopped, Some(LATE), None, code), "Stopped: was stopped");
         for (said, why) in [
             (
@@ -170,7 +175,7 @@ mod tests {
             ("", ""),
         ] {
             let exit = json!({"exitCode": 128, "reason": "StartError", "message": said});
-            assert_eq!(told(None, failed, None, exit), format!("Failed: could not start its command{why}"));
+            assert_eq!(told(None, failed, None, exit), format!("Failed (StartError): could not start its command{why}"));
         }
         assert_eq!(told(stopped, None, None, Value::Null), "Succeeded: succeeded");
     }

@@ -158,12 +158,3 @@ fn a_long_report_fits_a_comment_and_says_what_it_leaves_out() {
     assert!(comment.ends_with("under real traffic.\n```"), "{comment}");
     assert!(comment.contains("db: 9 more tables were locked") && comment.contains("\n db: ttt"), "{comment}");
 }
-
-#[test]
-fn the_verdict_is_read_back_from_the_text() {
-    for (phase, has_passed) in [("Passed", true), ("Held", false), ("Failed", false)] {
-        let status = bko_base::json::from_value(&serde_json::json!({"phase": phase})).unwrap();
-        assert_eq!(read_verdict(&text(&Rehearsal { status, ..Rehearsal::default() })), Some(has_passed));
-    }
-    assert_eq!(read_verdict("The check has passed."), None);
-}

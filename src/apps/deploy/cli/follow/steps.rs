@@ -7,15 +7,13 @@ mod step;
 
 use std::time::Duration;
 
-use bko_apps_core::marker;
-use bko_apps_data_core::rehearsal_report;
 use bko_base::printable::printable;
 use bko_engine::cli::screen::Size;
 use bko_engine::cli::screen::line::{Line, Mark};
 
 use self::build::BuildLog;
 use self::step::{Look, Step};
-use crate::ops::Event;
+use crate::ops::{self, Event, StageKind};
 
 pub(super) struct Steps {
     colour: bool,
@@ -34,6 +32,8 @@ struct Stage {
     kind: Kind,
     head: Step,
     steps: Vec<Step>,
+    /// The process type that the last detail was about.
+    delayed: Option<String>,
 }
 
 enum Kind {
@@ -55,15 +55,16 @@ impl Steps {
 
     pub(super) fn take(&mut self, event: Event, at: Duration) {
         match event {
-            Event::Step(sentence) => self.begin(&sentence, at),
-            Event::Detail(line) => {
-                // A stage may begin and end between two looks, and `scale` names none.
-                let is_of_build = BuildLog::has(&line);
-                let stage = self.stage.get_or_insert_with(|| match is_of_build {
-                    true => Stage::new(Kind::Build(BuildLog::default()), "Build", at),
-                    false => Stage::new(Kind::Rollout, "Instances", at),
-                });
-                self.past.extend(stage.detail(&line, at).map(Past::Text));
+            Event::Stage { stage, .. } => self.begin(stage, at),
+            Event::Step(news) => self.released(&news, at),
+            Event::Detail(line) => self.detail(&line, None, at),
+            Event::Obstacle { process, detail } => self.detail(&detail, Some(process), at),
+            Event::Rehearsed { passed, notice } => {
+                // A report belongs below its rehearsal.
+                if self.stage.as_ref().is_some_and(|stage| matches!(stage.kind, Kind::Rehearsal)) {
+                    self.end(if passed { Mark::Ready } else { Mark::Failed }, at);
+                }
+                self.take(Event::Notice(notice), at);
             }
             Event::Ready { process, ready, desired, only_new } => {
                 let stage = self.stage.get_or_insert_with(|| Stage::new(Kind::Rollout, "Instances", at));
@@ -75,13 +76,6 @@ impl Steps {
                 // What is said after the last instance is ready belongs below it.
                 if matches!(event, Event::Notice(_)) && self.stage.as_ref().is_some_and(Stage::has_all_instances) {
                     self.end(Mark::Ready, at);
-                }
-                // A report belongs below its rehearsal.
-                if let Event::Notice(report) = &event
-                    && let Some(has_passed) = rehearsal_report::read_verdict(report)
-                    && self.stage.as_ref().is_some_and(|stage| matches!(stage.kind, Kind::Rehearsal))
-                {
-                    self.end(if has_passed { Mark::Ready } else { Mark::Failed }, at);
                 }
                 self.past.push(Past::Text(event.to_string()));
             }
@@ -96,33 +90,30 @@ impl Steps {
         self.past.push(Past::Text(news.trim_start_matches("==> ").into()));
     }
 
-    fn begin(&mut self, sentence: &str, at: Duration) {
-        let [start, why] = marker::DETAILED.read(sentence).unwrap_or([sentence, ""]);
-        // A pending App's step begins with its reason, as in `WaitingForAddon: …`.
-        let reason = Some(start).filter(|start| !start.contains(' '));
-        let (kind, title, note) = if marker::MOVES.read(start).is_some() {
-            return self.released(sentence, at);
-        } else if reason == Some("NoSource") {
-            return self.released("Nothing is deployed yet", at);
-        } else if let Some([number, note]) = marker::build_step(sentence) {
-            (Kind::Build(BuildLog::default()), format!("Build {number}"), note)
-        } else if let Some([release]) = marker::COMMAND_RUNS.read(start) {
-            (Kind::Other, format!("Release command of v{release}"), why)
-        } else if let Some([release, number]) = marker::REHEARSED_AS.read(start) {
-            (Kind::Rehearsal, format!("Rehearsal r{number} of v{release}"), why)
-        } else if marker::STARTING.read(start).is_some() {
-            (Kind::Rollout, start.into(), why)
-        } else if marker::GOING_BACK.read(start).is_some() {
-            (Kind::Return, start.into(), why)
-        } else if let Some([addon, why]) = reason.and(marker::WAITS_FOR_ADDON.read(why)) {
-            (Kind::Other, format!("Waiting for {addon}"), why)
-        } else {
-            (Kind::Other, reason.map_or(start, |_| "Waiting").into(), why)
+    /// Adds a line of output, or what delays the instances of `process`.
+    fn detail(&mut self, line: &str, process: Option<String>, at: Duration) {
+        // A stage may begin and end between two looks, and `scale` names none.
+        let stage = self.stage.get_or_insert_with(|| match BuildLog::has(line) {
+            true => Stage::new(Kind::Build(BuildLog::default()), "Build", at),
+            false => Stage::new(Kind::Rollout, "Instances", at),
+        });
+        stage.delayed = process;
+        self.past.extend(stage.detail(line, at).map(Past::Text));
+    }
+
+    fn begin(&mut self, ops::Stage { kind, title, note }: ops::Stage, at: Duration) {
+        let kind = match kind {
+            StageKind::News => return self.released(&title, at),
+            StageKind::Build => Kind::Build(BuildLog::default()),
+            StageKind::Rehearsal => Kind::Rehearsal,
+            StageKind::Rollout => Kind::Rollout,
+            StageKind::Return => Kind::Return,
+            StageKind::Other => Kind::Other,
         };
         if self.stage.as_ref().is_some_and(|stage| stage.head.title != title) {
             self.end(if matches!(kind, Kind::Return) { Mark::Failed } else { Mark::Ready }, at);
         }
-        self.stage.get_or_insert_with(|| Stage::new(kind, &title, at)).head.note = note.into();
+        self.stage.get_or_insert_with(|| Stage::new(kind, &title, at)).head.note = note;
     }
 
     /// Ends the stage that is under way.
@@ -145,7 +136,7 @@ impl Steps {
 
 impl Stage {
     fn new(kind: Kind, title: &str, at: Duration) -> Self {
-        Self { kind, head: Step::new(title, at), steps: Vec::new() }
+        Self { kind, head: Step::new(title, at), steps: Vec::new(), delayed: None }
     }
 
     /// Returns a line that has to stay on the screen.
@@ -162,7 +153,7 @@ impl Stage {
         if self.steps.iter().all(|step| step.title != process) {
             self.steps.push(Step::new(process, self.head.began));
         }
-        if marker::DETAILED.read(&self.head.note).is_some_and(|[about, _]| about == process) {
+        if self.delayed.as_deref() == Some(process) {
             self.head.note.clear();
         }
         if let Some(step) = self.steps.iter_mut().find(|step| step.title == process) {

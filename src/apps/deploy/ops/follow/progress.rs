@@ -2,13 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{
-    AppPhase, AppStatus, Process, REHEARSING, ReleaseRehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE,
-};
-use bko_apps_core::marker;
+use bko_apps_core::api::{AppPhase, AppStatus, Process, REHEARSING, ReleaseRehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE, ProbeResult, ReadySubject};
 
 use crate::ops::context::ready;
-use crate::ops::event::Event;
+use crate::ops::event::{Event, StageKind};
 
 /// A wait for a Git server or a registry has no deadline.
 const KEEPS_TRYING: &str = "The platform keeps trying. Ctrl-C is safe: the request continues in the cluster.";
@@ -55,7 +52,7 @@ impl Progress {
 
     fn step(&mut self, status: &AppStatus, phases: &[AppPhase]) -> Vec<Event> {
         let now = activity(status).filter(|_| phases.contains(&status.phase.unwrap_or_default()));
-        Vec::from_iter(now.and_then(|now| self.once("step", Event::Step(now))))
+        Vec::from_iter(now.and_then(|now| self.once("step", stage(status, now))))
     }
 
     /// What comes before there is a release. It is the first to see each status.
@@ -98,13 +95,14 @@ impl Progress {
         if is_rehearsed && status.rehearsal.as_ref().is_some_and(has_ended) {
             return Vec::new();
         }
-        // What holds the release command up is no step of its own.
-        let held = activity(status).filter(|_| status.phase == Some(AppPhase::Releasing) && !is_rehearsed);
-        let Some([release, why]) = held.as_ref().and_then(|now| marker::COMMAND_WAITS.read(now)) else {
+        let command = status.subject.as_ref().filter(|_| status.phase == Some(AppPhase::Releasing) && !is_rehearsed);
+        let Some(subject @ ReadySubject { release: Some(release), .. }) = command else {
             return self.step(status, &[AppPhase::Releasing]);
         };
-        let step = self.once("step", Event::Step(capitalised(&marker::COMMAND_RUNS.write([&release]))));
-        step.into_iter().chain(self.once("obstacle", obstacle(why))).collect()
+        let (step, title) = (format!("The release command of v{release} runs"), format!("Release command of v{release}"));
+        let step = self.once("step", Event::stage(step, StageKind::Other, &title, ""));
+        // What delays the release command is no step of its own.
+        step.into_iter().chain(obstacle(subject).and_then(|why| self.once("obstacle", why))).collect()
     }
 
     /// The counts only rise, and are of new instances alone: the old ones serve meanwhile.
@@ -113,13 +111,11 @@ impl Progress {
         let Some(target) = status.target_release else { return events };
         let is_new = Some(target) == status.latest_release && Some(target) != self.before.1;
         if ready(&status.conditions).0 == "Returning" {
-            events.extend(self.once("step", Event::Step(marker::GOING_BACK.write([&target]))));
+            events.extend(self.once("step", Event::titled(StageKind::Return, &format!("Going back to v{target}"))));
         } else if self.phase == AppPhase::Deploying {
-            let starting = Event::Step(marker::STARTING.write([&target]));
+            let starting = Event::titled(StageKind::Rollout, &format!("Starting v{target}"));
             events.extend(is_new.then(|| self.once("step", starting)).flatten());
-            // What is in the way comes after a colon. The counts tell the rest.
-            let why = marker::DETAILED.read(ready(&status.conditions).1).map(|[_, why]| obstacle(why));
-            events.extend(why.and_then(|why| self.once("obstacle", why)));
+            events.extend(status.subject.as_ref().and_then(obstacle).and_then(|why| self.once("obstacle", why)));
             let hint = status.hint.as_ref().map(|hint| Event::Notice(format!("hint: {hint}")));
             events.extend(hint.and_then(|hint| self.once("hint", hint)));
         }
@@ -176,25 +172,38 @@ fn keeps_instances(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
         && live.run_as_of(name) == new.run_as_of(name)
 }
 
-/// What holds an instance up. What does so at many a good start is worded as a wait; if it lasts, the error names it.
-fn obstacle(why: &str) -> Event {
-    let [process, what] = marker::DETAILED.read(why).unwrap_or_default();
-    // A server such as gunicorn listens before its workers have started.
-    let late = marker::NO_ANSWER.read(what).filter(|_| marker::LATE_REDIRECT.read(what).is_none());
-    Event::Detail(if let Some([port]) = marker::NOT_LISTENING.read(what) {
-        format!("{process}: waiting for it to listen on {port}")
-    } else if let Some([check]) = marker::NOT_PASSED.read(what) {
-        format!("{process}: waiting for {check}")
-    } else if let Some([asked, seconds]) = late {
-        format!("{process}: waiting for {asked} to respond within {seconds} s")
-    } else if marker::CANNOT_PULL.read(why).is_some() {
-        format!("{process}: pulling the image")
-    } else if marker::ONLY_REDIRECTS.read(what).is_some() {
+/// What delays an instance, if anything does.
+fn obstacle(subject: &ReadySubject) -> Option<Event> {
+    let detail = subject.detail.clone()?;
+    Some(match subject.process.clone() {
         // The release goes live, and its visitors may still get nowhere.
-        return Event::Warning(why.into());
-    } else {
-        why.into()
+        _ if subject.probe == Some(ProbeResult::Redirect) => Event::Warning(detail),
+        Some(process) => Event::Obstacle { process, detail },
+        None => Event::Detail(detail),
     })
+}
+
+/// The step of a build, a rehearsal or a wait. `step` is its sentence.
+fn stage(status: &AppStatus, step: String) -> Event {
+    let (reason, message) = ready(&status.conditions);
+    match status.subject.as_ref() {
+        _ if reason == "NoSource" => Event::stage(step, StageKind::News, "Nothing is deployed yet", ""),
+        None if status.phase.unwrap_or_default() == AppPhase::Pending => Event::stage(step, StageKind::Other, "Waiting", message),
+        subject => stage_of(subject, step),
+    }
+}
+
+/// The step of the build, rehearsal or add-on that `subject` names. Any other step has its sentence as its title.
+pub(crate) fn stage_of(subject: Option<&ReadySubject>, step: String) -> Event {
+    let (kind, title) = match subject {
+        Some(ReadySubject { build: Some(number), .. }) => (StageKind::Build, format!("Build {number}")),
+        Some(ReadySubject { rehearsal: Some(number), release: Some(release), .. }) => {
+            (StageKind::Rehearsal, format!("Rehearsal r{number} of v{release}"))
+        }
+        Some(ReadySubject { addon: Some(addon), .. }) => (StageKind::Other, format!("Waiting for {addon}")),
+        _ => return Event::titled(StageKind::Other, &step),
+    };
+    Event::stage(step, kind, &title, subject.and_then(|subject| subject.detail.as_deref()).unwrap_or_default())
 }
 
 /// What goes on, in a sentence.
@@ -208,7 +217,7 @@ pub(crate) fn activity(status: &AppStatus) -> Option<String> {
 }
 
 /// A message as a sentence. The `v` of a version, as in "v2 waits", stays small.
-fn capitalised(message: &str) -> String {
+pub(crate) fn capitalised(message: &str) -> String {
     let mut letters = message.chars().peekable();
     letters.next_if(|first| *first != 'v').into_iter().flat_map(char::to_uppercase).chain(letters).collect()
 }
@@ -256,24 +265,20 @@ mod tests {
     fn a_wait_for_a_server_says_once_that_it_keeps_trying() {
         let mut progress = second_deploy();
         let mut events = |reason: &str, why: &str| progress.building(&status("Pending", reason, why, json!({})));
-        let step = |text: &str| Event::Step(text.into());
-        assert_eq!(events("WaitingForAddon", "db"), [step("WaitingForAddon: db")]);
-        let first = [step("RegistryUnavailable: no TLS"), Event::Notice(KEEPS_TRYING.into())];
+        let step = |reason: &str, why: &str| Event::stage(format!("{reason}: {why}"), StageKind::Other, "Waiting", why);
+        assert_eq!(events("WaitingForAddon", "db"), [step("WaitingForAddon", "db")]);
+        let first = [step("RegistryUnavailable", "no TLS"), Event::Notice(KEEPS_TRYING.into())];
         assert_eq!(events("RegistryUnavailable", "no TLS"), first);
-        assert_eq!(events("RegistryUnavailable", "refused"), [step("RegistryUnavailable: refused")]);
+        assert_eq!(events("RegistryUnavailable", "refused"), [step("RegistryUnavailable", "refused")]);
     }
 
     #[test]
     fn calm_lines_have_a_release_command_once_and_a_retried_pull_as_a_pull() {
         let (mut progress, mut lines) = (second_deploy(), Vec::new());
-        for message in [
-            "the release command of v2 runs",
-            "v2 waits: release: pulling the image",
-            "v2 waits: release: its node cannot pull the image: pull access denied",
-            "v2 waits: release: pulling the image",
-            "the release command of v2 runs",
-        ] {
-            let events = progress.releasing(&status("Releasing", "Releasing", message, json!({})));
+        let pulls = Some("release: pulling the image");
+        for detail in [None, pulls, pulls, None] {
+            let rest = json!({"subject": {"release": 2, "detail": detail}});
+            let events = progress.releasing(&status("Releasing", "Releasing", "for people", rest));
             lines.extend(events.iter().map(Event::to_string));
         }
         assert_eq!(lines, ["==> The release command of v2 runs", "    release: pulling the image"]);
@@ -282,12 +287,15 @@ mod tests {
     #[test]
     fn a_report_is_due_once_and_only_to_a_request_that_has_waited_for_it() {
         let seen = |phase: &str, reason: &str, verdict: &str| {
-            let rest = json!({"latestRelease": 2, "rehearsal": {"number": 7, "release": 2, "phase": verdict}});
+            let subject = json!({"release": 2, "rehearsal": 7, "detail": "it waits: no room"});
+            let rest = json!({"latestRelease": 2, "rehearsal": {"number": 7, "release": 2, "phase": verdict}, "subject": subject});
             status(phase, reason, "v2 is rehearsed as r7: it waits: no room", rest)
         };
         let (runs, held) = (seen("Releasing", REHEARSING, "Running"), seen("Pending", WAITING_FOR_ACCEPTANCE, "Held"));
         let mut progress = second_deploy();
-        assert_eq!(progress.releasing(&runs), [Event::Step("v2 is rehearsed as r7: it waits: no room".into())]);
+        let step = "v2 is rehearsed as r7: it waits: no room".into();
+        let want = Event::stage(step, StageKind::Rehearsal, "Rehearsal r7 of v2", "it waits: no room");
+        assert_eq!(progress.releasing(&runs), [want]);
         assert_eq!([&runs, &held, &held].map(|now| progress.rehearsed(now, None)), [None, Some(7), None]);
         assert_eq!([None, Some(2)].map(|new| second_deploy().rehearsed(&held, new)), [None, Some(7)]);
         assert!(progress.building(&held).is_empty());
@@ -295,11 +303,22 @@ mod tests {
     }
 
     #[test]
-    fn calm_lines_word_a_slow_first_answer_as_a_wait() {
-        let slow = obstacle("web: GET /up gave no answer within 5 s");
-        assert_eq!(slow, Event::Detail("web: waiting for GET /up to respond within 5 s".into()));
-        let astray = "web: GET /up redirects to https://10.0.0.7/up, which gave no answer within 5 s";
-        assert_eq!(obstacle(astray), Event::Detail(astray.into()));
+    fn a_check_that_passes_only_as_a_redirect_is_a_warning() {
+        let subject = ReadySubject { process: Some("web".into()), detail: Some("why".into()), ..ReadySubject::default() };
+        assert_eq!(obstacle(&subject), Some(Event::Obstacle { process: "web".into(), detail: "why".into() }));
+        let redirect = ReadySubject { probe: Some(ProbeResult::Redirect), ..subject };
+        assert_eq!(obstacle(&redirect), Some(Event::Warning("why".into())));
+    }
+
+    #[test]
+    fn a_stage_has_its_title_and_note_from_the_subject() {
+        for (phase, subject, kind, title) in [
+            ("Building", json!({"build": 3, "detail": "why"}), StageKind::Build, "Build 3"),
+            ("Pending", json!({"addon": "Redis a", "detail": "why"}), StageKind::Other, "Waiting for Redis a"),
+        ] {
+            let status = status(phase, "Reason", "for people", json!({"subject": subject}));
+            assert_eq!(stage(&status, "step".into()), Event::stage("step".into(), kind, title, "why"));
+        }
     }
 
     #[test]
@@ -315,7 +334,10 @@ mod tests {
             ("Returning", "v2 has failed, v1 returns", 1, 1),
         ] {
             let web = json!({"desired": 2, "ready": 2, "updated": updated});
-            let rest = json!({"latestRelease": 2, "targetRelease": target, "processes": {"web": web}});
+            let mut rest = json!({"latestRelease": 2, "targetRelease": target, "processes": {"web": web}});
+            if message.ends_with("8080") {
+                rest["subject"] = json!({"process": "web", "detail": "web: waiting for it to listen on 8080"});
+            }
             let status = status("Deploying", reason, message, rest);
             let events = [progress.building(&status), progress.releasing(&status), progress.rolling(&status)];
             lines.extend(events.iter().flatten().map(Event::to_string));

@@ -2,10 +2,7 @@
 
 use bko_apps_core::api::{App, AppStatus, CertificateState, DomainStatus, Exposure};
 use bko_apps_core::config::{Config, RoutingMode};
-use bko_apps_core::marker::Subject;
 use bko_apps_core::sites;
-
-use crate::ops::context::ready;
 
 /// The reason of a host that another project has.
 pub(super) const TAKEN: &str = "HostTaken";
@@ -46,8 +43,7 @@ pub(super) fn describe(app: &App, config: &Config) -> Vec<DomainStatus> {
 }
 
 fn inferred(host: &str, app: &App, status: &AppStatus, mode: RoutingMode) -> DomainStatus {
-    let (reason, message) = ready(&status.conditions);
-    let is_taken = reason == TAKEN && Subject::Host(host).matches(message);
+    let is_taken = status.subject.as_ref().is_some_and(|subject| subject.host.as_deref() == Some(host));
     let obstacle = match mode {
         _ if is_taken => Some("the host belongs to another project"),
         RoutingMode::None => Some("this installation does not create routes"),
@@ -74,7 +70,7 @@ mod tests {
         let taken = not_ready_for(TAKEN, "domains: www.a.test belongs to another project");
         let app = json!({
             "metadata": {"name": "shop"}, "spec": {"domains": ["a.test", "www.a.test"]},
-            "status": {"url": "http://shop.apps.test", "conditions": [taken]},
+            "status": {"url": "http://shop.apps.test", "conditions": [taken], "subject": {"host": "www.a.test"}},
         });
         let mut config = Config::default();
         (config.routing.mode, config.routing.domain) = (RoutingMode::Ingress, "apps.test".into());

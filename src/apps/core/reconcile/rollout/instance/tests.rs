@@ -163,6 +163,18 @@ fn a_health_check_that_passes_as_a_redirect_names_the_target_that_the_body_has()
 }
 
 #[test]
+fn a_slow_first_answer_is_worded_as_a_wait_unless_it_follows_a_redirect() {
+    let pod = pod(json!({"httpGet": {"path": "/up", "port": "http"}}), &running(9), &json!({}), 0);
+    let pod: Pod = bko_base::json::from_value(&pod).unwrap();
+    let awaited = |url: &str| {
+        let event = format!("Startup probe failed: Get \"{url}\": context deadline exceeded");
+        probe::explain("web", container::spec(&pod), false, Some(&event), &|text| text.into()).0.awaited()
+    };
+    assert_eq!(awaited("http://10.0.0.7:8080/up").unwrap(), "GET /up to respond within 5 s");
+    assert_eq!(awaited("https://10.0.0.7/up"), None);
+}
+
+#[test]
 fn a_port_that_is_closed_for_a_restart_does_not_hide_what_the_check_has_met() {
     let events = [("Unhealthy", "Startup probe failed: dial tcp 10.0.0.7:8080: i/o timeout"), ("Unhealthy", REFUSED)];
     let want = "DeadlineExceeded: web did not pass its health check within 30 s: port 8080 gave no answer within 5 s";

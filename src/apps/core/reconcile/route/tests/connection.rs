@@ -101,7 +101,7 @@ fn a_comparison_that_a_rate_limit_refuses_is_repeated_from_the_same_commit() {
     let mut world = World::connected(json!({}));
     world.push("b", "api/main.go");
     world.observed.answers.head = Some(Ok(commit("c")));
-    world.observed.answers.changed = Some(Err(Unavailable::rate_limited("until noon")));
+    world.observed.answers.changed = Some(Err(Unavailable::RateLimited("until noon".into())));
     world.settle();
     assert_eq!(world.built(), ("a".into(), Some(HeadState::Unknown)));
     assert_eq!(world.plan().again.unwrap().as_secs(), 15);
@@ -224,10 +224,4 @@ fn a_drill_deploys_no_push() {
     world.settings.config.drill = true;
     world.push("b", "web/main.go");
     assert_eq!(world.built().0, "a");
-}
-
-#[test]
-fn a_rate_limit_differs_from_an_outage() {
-    assert!(Unavailable::rate_limited("until noon").is_rate_limit());
-    assert!(!Unavailable::Away("connection refused".into()).is_rate_limit());
 }

@@ -177,6 +177,11 @@ fn a_record_beside_the_right_one_is_named_and_the_host_is_still_served() {
             world.resolves(host, &[EDGE, address, "\"shop\""]);
             let (domain, advice) = (world.domain(host), format!("DNS also resolves {host} to {record}: remove"));
             assert!(domain.served && domain.message.as_deref().unwrap().contains(&advice), "{domain:?}");
+            // A restarted controller has no answer yet.
+            let before = domain.clone();
+            world.observed.answers.dns.get_or_insert_default().remove(host);
+            world.settle();
+            assert_eq!(*world.domain(host), before);
         }
         world.resolves(host, &[EDGE, "\"shop\""]);
         assert!(!world.domain(host).message.as_deref().unwrap_or_default().contains("also resolves"));

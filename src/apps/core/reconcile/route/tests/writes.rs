@@ -110,7 +110,7 @@ fn a_release_whose_secret_is_refused_is_counted() {
     for kind in ["App", "Release"] {
         assert_eq!(step(&mut world), [kind]);
     }
-    let refusal = crate::reconcile::refused(&world.observed.app, "WriteRefused", "no", Timestamp::UNIX_EPOCH);
+    let refusal = crate::reconcile::refused(&world.observed.app, "WriteRefused", None, "no", Timestamp::UNIX_EPOCH);
     for write in refusal.writes {
         world.apply(write);
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bko_apps_core::api::BuildPhase;
-use bko_apps_core::{job, marker};
+use bko_apps_core::job;
 use bko_engine::cli::screen::line::Mark;
 
 use super::step::{CACHED, Step};
@@ -37,7 +37,7 @@ impl BuildLog {
             head.note.clear();
         }
         let own = enter(phase, head, steps, at);
-        if let Some(cached) = text.strip_prefix(marker::IMAGE_PUSHED) {
+        if let Some(cached) = text.strip_prefix(job::IMAGE_PUSHED) {
             (self.has_pushed, head.note) = (true, cached.into());
             steps.iter_mut().for_each(|step| step.finish(Mark::Ready, at));
             return None;

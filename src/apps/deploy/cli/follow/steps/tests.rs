@@ -1,8 +1,8 @@
 use super::*;
 
-/// A deploy up to its running build step. `==> ` begins a step, and all else is a detail.
-const BUILDS: &str = "==> Build 1 is about to start
-==> Build 1 runs
+/// A deploy up to its running build step. `==> KIND|TITLE|NOTE` is a stage, and all else is a detail.
+const BUILDS: &str = "==> build|Build 1|about to start
+==> build|Build 1|
 fetch | fetching the archive cc2a
 fetch | warning: line 2 of the Procfile is ignored
 build | waiting for a daemon
@@ -18,17 +18,20 @@ build | #4 Collecting django";
 const ENDS: &str = "build | #4 DONE 2.5s
 push  | #5 exporting to image
 push  | pushed the image; 1 of 3 steps came from the cache
-==> WaitingForAddon: the release waits for Postgres db: its server starts
-==> The release command of v1 runs
+==> other|Waiting for Postgres db|its server starts
+==> other|Release command of v1|
 Applying auth.0001_initial
-==> Starting v1
+==> rollout|Starting v1|
 web: waiting for it to listen on port 8080";
 
 /// Each line takes a second.
 fn after(texts: &[&str]) -> (Steps, Duration) {
     let (mut steps, mut at) = (Steps::new(false), Duration::ZERO);
     for line in texts.iter().flat_map(|text| text.lines()) {
-        let step = line.strip_prefix("==> ").map(|step| Event::Step(step.into()));
+        let step = line.strip_prefix("==> ").map(|stage| {
+            let parts = Vec::from_iter(stage.split('|'));
+            Event::stage(String::new(), bko_base::json::from_value(&parts[0].into()).unwrap(), parts[1], parts[2])
+        });
         steps.take(step.unwrap_or_else(|| Event::Detail(line.into())), at);
         at += Duration::from_secs(1);
     }
@@ -90,9 +93,9 @@ fn calm_deploys_leave_the_lines_of_what_fails_and_of_nothing_else() {
     assert!(build.contains("(2 earlier lines") && build.ends_with("no such module\nDockerfile:5"), "{build}");
     assert!(!build.contains("daemon") && !build.contains("archive"), "{build}");
 
-    let command = left(&["==> The release command of v2 runs\nbuild | no table"]);
+    let command = left(&["==> other|Release command of v2|\nbuild | no table"]);
     assert_eq!(command, "✗ Release command of v2 2.0 s\nbuild | no table");
-    let rollout = left(&["==> Starting v2\nweb: pulling the image\n==> Going back to v1"]);
+    let rollout = left(&["==> rollout|Starting v2|\nweb: pulling the image\n==> return|Going back to v1|"]);
     assert_eq!(rollout, "✗ Starting v2 2.0 s\n✓ Going back to v1 1.0 s");
     let refused = left(&[BUILDS, "push  | pushed the image; 0 of 3 steps came from the cache"]);
     assert!(!refused.contains('✗'), "{refused}");
@@ -131,11 +134,21 @@ fn calm_deploys_give_a_long_step_from_the_cache_one_line() {
 #[test]
 fn a_report_stands_below_its_rehearsal_which_has_its_verdict() {
     for (headline, has_passed) in [("Rehearsal r1 of v2 has passed.", true), ("Rehearsal r1 of v2 is held.", false)] {
-        let (mut steps, at) = after(&["==> v2 is rehearsed as r1\n==> v2 is rehearsed as r1: it restores db"]);
+        let (mut steps, at) = after(&["==> rehearsal|Rehearsal r1 of v2|\n==> rehearsal|Rehearsal r1 of v2|it restores db"]);
         assert!(frame(&mut steps, at, 24)[1][0].contains("Rehearsal r1 of v2: it restores db"));
-        steps.take(Event::Notice(headline.into()), at);
+        steps.take(Event::Rehearsed { passed: has_passed, notice: headline.into() }, at);
         let [past, block] = frame(&mut steps, at, 24);
         assert!(past[0].ends_with(" Rehearsal r1 of v2 2.0 s") && past[1] == headline && block.is_empty(), "{past:?}");
         assert_eq!(past[0].starts_with('✓'), has_passed);
+    }
+}
+
+#[test]
+fn an_obstacle_is_shown_until_its_own_process_gains_an_instance() {
+    let (mut steps, at) = after(&["==> rollout|Starting v2|"]);
+    steps.take(Event::Obstacle { process: "web".into(), detail: "web: pulling the image".into() }, at);
+    for (process, is_shown) in [("worker", true), ("web", false)] {
+        steps.take(Event::Ready { process: process.into(), ready: 1, desired: 2, only_new: true }, at);
+        assert_eq!(frame(&mut steps, at, 24)[1][0].contains("pulling"), is_shown, "{process}");
     }
 }

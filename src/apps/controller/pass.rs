@@ -29,8 +29,7 @@ const QUESTIONS: usize = 256;
 /// Plans of one pass. After them other projects have their turn.
 const PLANS: usize = 16;
 
-/// The last argument describes the builds ahead of the project's waiting one.
-type Planner = fn(&Observed, &Settings, Timestamp, Option<&str>) -> Result<Plan, Box<Question>>;
+type Planner = fn(&Observed, &Settings, Timestamp) -> Result<Plan, Box<Question>>;
 
 /// Why a pass ended early.
 enum Stop {
@@ -169,7 +168,7 @@ impl Pass<'_> {
         let begun = self.context.server.clock.now();
         for _ in 0..PLANS {
             let Some(mut reading) = self.reading.take() else { break };
-            let plan = self.plan(&mut reading.observed, reconcile::plan_in_queue).await?;
+            let plan = self.plan(&mut reading.observed, reconcile::plan).await?;
             self.drop_unasked(&reading.observed.answers, &plan);
             if plan.writes.is_empty() {
                 let Context { projects, reports, server, queue, .. } = self.context;
@@ -202,23 +201,19 @@ impl Pass<'_> {
     async fn plan(&self, observed: &mut Observed, planner: Planner) -> Result<Plan, Stop> {
         self.look_into_caches(observed);
         let mut kept_since = observed.answers.pods.is_some().then(|| self.context.server.clock.now());
-        let mut free = None::<bko_apps_core::fit::Capacity>;
+        observed.capacity = None;
         for _ in 0..QUESTIONS {
             let now = self.context.server.clock.now();
             if kept_since.take_if(|since| now.duration_since(*since) >= observe::FRESH).is_some() {
                 observed.answers.pods = None;
             }
             let is_queued = observed.answers.turn == Some(false);
-            let builds_ahead = if is_queued { self.context.builds_ahead(self.key) } else { None };
-            let planned = match free.as_ref() {
-                None => planner(observed, &self.settings, now, builds_ahead.as_deref()),
-                free => reconcile::plan_within(observed, &self.settings, now, builds_ahead.as_deref(), free),
-            };
-            match planned {
-                Ok(plan) if free.is_some() => return Ok(plan),
+            observed.builds_ahead = if is_queued { self.context.builds_ahead(self.key) } else { None };
+            match planner(observed, &self.settings, now) {
+                Ok(plan) if observed.capacity.is_some() => return Ok(plan),
                 Ok(plan) => match capacity::read(&self.context.requests, observed, &plan).await? {
                     None => return Ok(plan),
-                    found => free = found,
+                    found => observed.capacity = found,
                 },
                 Err(question) => self.answer(*question, observed).await?,
             }

@@ -158,8 +158,6 @@ pub mod annotation {
     pub const HELD: &str = "shpyrd.io/held";
     /// On an App: the hosts that `app domains add` was given, with commas. A deploy keeps those.
     pub const ADDED_DOMAINS: &str = "shpyrd.io/added-domains";
-    /// On an App: it is internal. Earlier releases need this mark to keep it so when a file names no exposure.
-    pub const INHERITED_EXPOSURE: &str = "shpyrd.io/inherited-exposure";
     /// On an App: the bindings of the app before it, in JSON.
     pub const EARLIER_BINDINGS: &str = "shpyrd.io/earlier-bindings";
     /// On a Release: its pods wait until their node can read the pull secrets. As a field of its spec, it would stop

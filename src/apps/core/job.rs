@@ -60,6 +60,9 @@ pub struct Order {
     /// The folder with the `shpyrd.yaml` whose settings the App is to take, if it is to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings_folder: Option<String>,
+    /// Whether every step runs again, on freshly pulled base images.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_cache: bool,
 }
 
 /// What has become of the `shpyrd.yaml` in a source before its build.

@@ -107,6 +107,3 @@ pub mod validate;
 pub mod volume_fill;
 pub mod volume_moves;
 mod written;
-
-// The path under which this module was released.
-pub use self::rehearsal_request as dry_run;

@@ -1,26 +1,12 @@
 //! A request to build once without the cache, on its way from the App to the Build and to the build's Job. Pure.
 
 use kube_core::ResourceExt as _;
-use serde::{Deserialize, Serialize};
 
 use crate::api::{App, Build, BuildPhase, annotation};
-use crate::job::Order;
 use crate::rehearsal_request::is_rehearsal_build;
 
 /// On an App, it identifies the deploy or rebuild that must not use the cache. That request's Build has it too.
 const ANNOTATION: &str = "shpyrd.io/no-cache";
-
-/// All that a build's Job is given. Readers that know only [`Order`] ignore the rest.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct JobOrder {
-    /// What to build.
-    #[serde(flatten)]
-    pub order: Order,
-    /// Whether every step runs again, on freshly pulled base images.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub no_cache: bool,
-}
 
 /// A text that changes with each deploy and each rebuild.
 fn latest_request(app: &App) -> String {
@@ -53,8 +39,6 @@ pub fn is_marked(build: &Build) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use bko_base::json;
-
     use super::*;
 
     #[test]
@@ -73,13 +57,5 @@ mod tests {
         assert!(!is_marked(&mark(&app, &[], of_new_commit)));
         app.annotations_mut().insert(annotation::REBUILD_AT.into(), "later".into());
         assert!(!skips(&app, &[]));
-    }
-
-    #[test]
-    fn the_order_stays_readable_for_earlier_releases() {
-        let written = |no_cache| json::to_value(&JobOrder { order: Order::default(), no_cache });
-        assert_eq!(written(false), json::to_value(&Order::default()));
-        assert_eq!(json::from_value::<Order>(&written(true)).unwrap(), Order::default());
-        assert!(json::from_value::<JobOrder>(&written(true)).unwrap().no_cache);
     }
 }

@@ -82,8 +82,7 @@ use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, 
 use serde_json::Value;
 
 pub use self::masking::clean_log;
-pub use self::pass::plan_within;
-pub use self::pass::{gone, notices, plan, plan_in_queue, refused, wake};
+pub use self::pass::{gone, notices, plan, refused, wake};
 pub use self::route::{follow_instances, guard, has_access, sites_have_access};
 pub use self::volumes::claim_refused;
 use crate::api::{App, Build, Git, Image, Rehearsal, Release, Volume};
@@ -139,6 +138,10 @@ pub struct Observed {
     pub edge: EdgeView,
     /// Why its forge has not taken the status of its newest commit.
     pub forge_trouble: Option<String>,
+    /// A description of the builds ahead of its waiting one, if they are known.
+    pub builds_ahead: Option<String>,
+    /// What is free on the nodes. It is read only for a release with a larger size, which must then fit.
+    pub capacity: Option<crate::fit::Capacity>,
     /// The answers to the questions of this pass so far.
     pub answers: Answers,
 }

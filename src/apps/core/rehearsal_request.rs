@@ -11,8 +11,6 @@ use bko_base::json;
 use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
-// The names under which these items were released.
-pub use self::{RehearsalRequest as DryRun, is_rehearsal_build as is_its};
 use crate::api::annotation::{ACTOR, DEPLOYED_AT, DRY_RUN, RELEASE_NOTE, SETTINGS_FROM_SOURCE, SETTINGS_OF, SUBJECT};
 use crate::api::{App, AppSpec, Build};
 use crate::bindings::AddonKind;

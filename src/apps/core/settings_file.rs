@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use self::apply::{
-    added_domains, apply, assign_access, assign_exposure, check_access, check_exposure, check_sites,
+    added_domains, apply, assign_access, check_access, check_exposure, check_sites,
 };
 pub use self::find::{File, find};
 pub use self::keys::parse;

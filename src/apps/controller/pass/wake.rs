@@ -11,7 +11,7 @@ use bko_apps_core::edge;
 use bko_apps_core::reconcile::{self, Plan};
 use bko_runtime::queue::{Key, Next};
 
-use super::{Pass, Planner, Stop, affinity, retry};
+use super::{Pass, Stop, affinity, retry};
 use crate::caches::is_project;
 use crate::context::Context;
 
@@ -59,11 +59,10 @@ async fn wake(context: &Context, key: &Key) -> Result<Next, Stop> {
     let app = context.requests.of::<App>(Some(&key.namespace)).get::<App>(&key.name).await?;
     let Some(app) = app.filter(|app| app.metadata.deletion_timestamp.is_none()) else { return Ok(Next::Done) };
     let mut pass = Pass { context, key, settings: context.environment.settings(), app, reading: None };
-    let wake_plan: Planner = |observed, settings, now, _| reconcile::wake(observed, settings, now);
     // These need no right in the project.
     let plan = match reconcile::guard(&pass.app, &context.caches.route(key)).or_else(|| instances(context, key)) {
         Some(plan) => plan,
-        None => pass.plan(&mut pass.read().await?, wake_plan).await?,
+        None => pass.plan(&mut pass.read().await?, reconcile::wake).await?,
     };
     pass.write(&plan).await?;
     Ok(plan.again.into())

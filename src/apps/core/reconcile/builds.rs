@@ -127,7 +127,7 @@ fn in_its_way(pass: &Pass<'_>, build: &Build, busy: Option<u32>) -> String {
         Some(number) => format!("queued behind build {number}"),
         None if pass.age(build.metadata.creation_timestamp.as_ref()) < UNSEEN => String::new(),
         None => {
-            let ahead = pass.builds_ahead.unwrap_or("builds of other apps");
+            let ahead = pass.observed.builds_ahead.as_deref().unwrap_or("builds of other apps");
             let order = if pass.preview.is_some() { ", and previews build last" } else { "" };
             format!("queued behind {ahead}; only {} can run at a time{order}", pass.config.max_builds)
         }

@@ -92,12 +92,8 @@ pub(super) struct Pass<'a> {
     pub(super) is_asleep: bool,
     /// Whether requests wait for its first instance after a sleep.
     pub(super) is_waking: bool,
-    /// What is free on the nodes. It is read only for a release with a larger size.
-    pub(super) capacity: Option<&'a crate::fit::Capacity>,
     /// What the App is held to, if it is a preview.
     pub(super) preview: Option<Terms>,
-    /// A description of the builds ahead of its waiting one, if they are known.
-    pub(super) builds_ahead: Option<&'a str>,
     /// The live Deployments by name, decoded when the first is needed.
     pub(super) deployments: OnceCell<BTreeMap<String, Rc<Deployment>>>,
 }
@@ -147,9 +143,7 @@ impl<'a> Pass<'a> {
             plan: Plan::default(),
             is_asleep: false,
             is_waking: false,
-            capacity: None,
             preview: Terms::of(app),
-            builds_ahead: None,
             deployments: OnceCell::new(),
         }
     }

@@ -7,7 +7,6 @@ use std::borrow::Cow;
 
 use super::context::{Pass, Step};
 use crate::api::{Access, App, Exposure, Image};
-use crate::settings_file;
 use crate::validate::Problem;
 
 /// Whether `web` has no route, by its App, by the parent of a preview, or by the source of a release that runs or
@@ -35,7 +34,7 @@ pub(super) fn keep_internal(pass: &Pass<'_>) -> Step {
     if !closes {
         return Ok(());
     }
-    Err(pass.change_app(|app| settings_file::assign_exposure(app, Exposure::Internal)))
+    Err(pass.change_app(|app| app.spec.exposure = Some(Exposure::Internal)))
 }
 
 /// The App with that exposure.

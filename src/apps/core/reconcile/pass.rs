@@ -24,33 +24,6 @@ use crate::{disk, edge, project, validate};
 /// # Errors
 /// A question that must be answered first. No question is asked twice.
 pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<Plan, Box<Question>> {
-    plan_in_queue(observed, settings, now, None)
-}
-
-/// [`plan`], with a description of the builds ahead of the project's waiting one.
-///
-/// # Errors
-/// As [`plan`].
-pub fn plan_in_queue(
-    observed: &Observed,
-    settings: &Settings,
-    now: Timestamp,
-    builds_ahead: Option<&str>,
-) -> Result<Plan, Box<Question>> {
-    plan_within(observed, settings, now, builds_ahead, None)
-}
-
-/// [`plan_in_queue`], which releases no size that exceeds this capacity.
-///
-/// # Errors
-/// As [`plan`].
-pub fn plan_within(
-    observed: &Observed,
-    settings: &Settings,
-    now: Timestamp,
-    builds_ahead: Option<&str>,
-    capacity: Option<&crate::fit::Capacity>,
-) -> Result<Plan, Box<Question>> {
     let app = &observed.app;
     let name = app.metadata.name.as_deref().unwrap_or_default();
     if let Err(fault) = validate::name(name) {
@@ -64,9 +37,7 @@ pub fn plan_within(
         return Ok(plan);
     }
     let mut pass = Pass::new(observed, settings, now);
-    pass.builds_ahead = builds_ahead;
-    pass.capacity = capacity;
-    if capacity.is_some() {
+    if observed.capacity.is_some() {
         // Nothing watches the pods of other projects.
         pass.again(30);
     }

@@ -71,7 +71,7 @@ pub(super) fn resized(pass: &Pass<'_>, old: &ReleaseSpec) -> Result<BTreeMap<Str
 
 /// Fails if a process grows to a size that fits no node.
 pub(super) fn check_fit(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> Result<(), Problem> {
-    let Some(capacity) = pass.capacity else { return Ok(()) };
+    let Some(capacity) = &pass.observed.capacity else { return Ok(()) };
     let live = pass.release(pass.status.live_release).map(|live| &live.spec.processes);
     let Some(resize) = Resize::between(pass.app, live, processes) else { return Ok(()) };
     resize.check(capacity.clone()).map(drop).map_err(|why| {

@@ -54,7 +54,7 @@ pub(super) fn applied(pass: &Pass<'_>, build: &Build) -> Option<Result<App, Stat
     };
     Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
     let opened = sites::opened(&pass.app.spec, &app.spec);
-    Guards::of(pass.app).record_with_sites(&mut app, number, &opened);
+    Guards::of(pass.app).record_opening(&mut app, number, &opened);
     Some(Ok(app))
 }
 

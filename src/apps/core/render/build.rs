@@ -14,7 +14,7 @@ use super::{labelled, owned_by, requirements};
 use crate::api::{Build, Git, Resources, annotation, label};
 use crate::config::{AUDIENCE, Config, STORE};
 use crate::job::{self, FileUse, Order};
-use crate::no_cache::{self, JobOrder};
+use crate::no_cache;
 use crate::quantity::{Amounts, seconds};
 use crate::{credentials, private_images, project, stores};
 
@@ -30,12 +30,12 @@ pub(crate) fn build_timeout(build: &Build) -> i32 {
     seconds(build.spec.settings.timeout.as_ref(), 1800).max(1)
 }
 
-pub(super) fn order(build: &Build, id: &str, config: &Config) -> JobOrder {
+pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
     let mut source = build.spec.source.clone();
     if let Some(blob) = &mut source.blob {
         blob.url.get_or_insert_with(|| format!("{STORE}{}", project::source_path(id, &blob.sha256)));
     }
-    let order = Order {
+    Order {
         source,
         revision: build.spec.revision.clone(),
         settings: build.spec.settings.clone(),
@@ -49,8 +49,8 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> JobOrder {
             false => FileUse::Unread,
         },
         settings_folder: build.settings_folder().cloned(),
-    };
-    JobOrder { order, no_cache: no_cache::is_marked(build) }
+        no_cache: no_cache::is_marked(build),
+    }
 }
 
 /// The files `token` and `username` for a repository, if it has credentials.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kube_core::ResourceExt as _;
 
 use super::{has_only_process_images, protections};
-use crate::api::annotation::{ADDED_DOMAINS, INHERITED_EXPOSURE};
+use crate::api::annotation::ADDED_DOMAINS;
 use crate::api::{Access, App, AppSpec, Exposure, Process};
 use crate::sites;
 use bko_base::error::{Problem, Reason};
@@ -17,9 +17,7 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
     keep_added(app, &mut spec);
     protections::keep(&app.spec, &mut spec);
     // A file that is silent about these two must not open the app.
-    if let Some(exposure) = spec.exposure {
-        assign_exposure(app, exposure);
-    }
+    app.spec.exposure = spec.exposure.or(app.spec.exposure);
     if let Some(access) = spec.access {
         assign_access(app, access);
     }
@@ -96,15 +94,6 @@ pub fn check_access(place: &str, present: Access, wanted: Access) -> Result<(), 
     let (wanted, present) = (wanted.as_str(), present.as_str());
     let what = format!("{place}: access: the app is {present}, and only an admin may make it {wanted}");
     Err(Problem::new(Reason::Forbidden, what).hint(format!("ask an admin to run `bko-install app access {wanted}`")))
-}
-
-/// `external` is written out too, so that the controller does not close the app again for the release that still runs.
-pub fn assign_exposure(app: &mut App, exposure: Exposure) {
-    app.spec.exposure = Some(exposure);
-    match exposure {
-        Exposure::Internal => app.annotations_mut().insert(INHERITED_EXPOSURE.into(), "true".into()),
-        Exposure::External => app.annotations_mut().remove(INHERITED_EXPOSURE),
-    };
 }
 
 /// Checks the `exposure` of a file at `place` whose deployer may not open the app.

@@ -48,8 +48,8 @@ impl Guards {
         (!lost.is_empty()).then(|| lost.join("; "))
     }
 
-    /// The same, with the sites that the file has opened.
-    pub(crate) fn record_with_sites(self, app: &mut App, build: u32, sites: &[(String, Access)]) {
+    /// Notes on the App that the file of a build has opened it or these sites, if it has.
+    pub(crate) fn record_opening(self, app: &mut App, build: u32, sites: &[(String, Access)]) {
         let now = Self::of(app);
         let mut words = Vec::from_iter(sites.iter().map(|(name, access)| format!("site.{name}={}", access.as_str())));
         if self.internal && !now.internal {

@@ -9,7 +9,6 @@ use anyhow::Context as _;
 use bko_apps_core::api::{Blob, BuildFailure, BuildPhase, Commit};
 use bko_apps_core::job::{FileUse, Order, Report};
 use bko_apps_core::job::IMAGE_PUSHED;
-use bko_apps_core::no_cache::JobOrder;
 use bko_apps_core::validate;
 use bko_engine::cli::exit::{Code, Failure};
 
@@ -45,7 +44,7 @@ pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
 }
 
 async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(), BuildFailure> {
-    let JobOrder { order, no_cache } = serde_json::from_str(&args.order)
+    let order: Order = serde_json::from_str(&args.order)
         .map_err(|error| failure("JobFailed", format!("cannot read what to build: {error}")))?;
     let mut farm = Farm::open(args, &order, log)?;
     let (whole, commit) = fetch(&mut farm).await?;
@@ -68,7 +67,7 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
         farm.log.say(&format!("warning: build.buildpacks has no effect on a Dockerfile or a frontend; {cure}"));
     }
     farm.log.phase = BuildPhase::Building;
-    if no_cache {
+    if order.no_cache {
         farm.no_cache = true;
         farm.log.say("building without the cache, on freshly pulled base images");
     }
@@ -77,7 +76,7 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
         0 | 1 => recipe.build(&mut farm, report).await?,
         _ => index::build(&mut farm, &mut recipe, report).await?,
     });
-    farm.log.say(&format!("{IMAGE_PUSHED}{}", cache_summary(report, no_cache)));
+    farm.log.say(&format!("{IMAGE_PUSHED}{}", cache_summary(report, order.no_cache)));
     Ok(())
 }
 

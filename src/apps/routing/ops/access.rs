@@ -26,7 +26,8 @@ pub(crate) async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
 /// Gives the app a route or removes it, without a release. With `wait`, until the controller has done so.
 pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) -> Outcome {
     let live = ctx.release(ctx.app().await?.status.and_then(|status| status.live_release)).await?;
-    let app = assign(ctx, &|app| settings_file::assign_exposure(app, exposure)).await?;
+    // `external` is written out too, so that the controller does not close the app again for the running release.
+    let app = assign(ctx, &|app| app.spec.exposure = Some(exposure)).await?;
     let has_entrances = app.spec.processes.values().any(|one| !one.sites.is_empty() || !one.public_ports.is_empty());
     if exposure == Exposure::Internal && has_entrances {
         ctx.warn("this closes only the app's own host; its sites and granted ports stay reachable".into());

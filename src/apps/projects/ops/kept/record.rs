@@ -3,7 +3,6 @@
 //! A developer cannot write a namespace, the cluster's archive holds it, and it needs no database.
 
 use bko_api::{Caller, Right};
-use bko_apps_core::api::annotation::INHERITED_EXPOSURE;
 use bko_apps_core::api::{Access, App, Binding, Exposure};
 use bko_apps_core::config::{Config, RoutingMode};
 use k8s_openapi::api::core::v1::Namespace;
@@ -90,7 +89,6 @@ impl Protection {
         }
         if self.exposure == Exposure::Internal {
             app.spec.exposure = Some(self.exposure);
-            app.annotations_mut().insert(INHERITED_EXPOSURE.into(), "true".into());
         }
     }
 

@@ -10,7 +10,6 @@ use bko_apps_core::api::{DataBackups, DataRecovery};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::dump;
-use bko_backup_cluster::phrase::of_project;
 use bko_base::object::Live;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};
@@ -80,7 +79,7 @@ impl DataObject {
 
     /// Names the object in a message, such as `volume files of the project shop`.
     pub(super) fn describe(&self, project: &str) -> String {
-        of_project(&format!("{} {}", self.kind.row().archive_noun, self.name), project)
+        format!("{} {} of the project {project}", self.kind.row().archive_noun, self.name)
     }
 
     /// The folder of a database's dumps.

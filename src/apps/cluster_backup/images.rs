@@ -13,7 +13,6 @@ use bko_apps_core::image_copy::{self, Original};
 use bko_apps_core::project;
 use bko_apps_registry::ImagePart;
 use bko_backup::Digest;
-use bko_backup_cluster::phrase::of_project;
 use bko_backup_cluster::{Blobs, Contents, Contribution, Installation, Reader, Restore, Stage, Step};
 use bko_base::error::one_line;
 use bko_base::printable;
@@ -109,7 +108,7 @@ fn originals(project: &ProjectState) -> Vec<(String, Original<'_>)> {
             let reference = &original.image.reference;
             if all.iter().all(|(_, known)| known.image.reference != *reference) {
                 let repository = printable::line(reference.split('@').next().unwrap_or_default(), 200);
-                let what = of_project(&format!("the image {repository} of v{}", release.number), &project.name);
+                let what = format!("the image {repository} of v{} of the project {}", release.number, project.name);
                 all.push((what, original));
             }
         }
@@ -178,7 +177,7 @@ pub(super) async fn save(
     let (registry, originals) = (Images::new(&installation.client, key), originals(project));
     let mut images = Box::pin(copies(installation, &registry, project, may_copy, all)).await?;
     for (name, reference) in needed(project) {
-        let what = of_project(&name, &project.name);
+        let what = format!("{name} of the project {}", project.name);
         let Some((repository, sha256)) = bundled(reference).filter(|_| has_registry(installation)) else {
             if !has_registry(installation) || originals.iter().all(|(_, it)| it.image.reference != reference) {
                 note_once(all, FOREIGN);
@@ -202,7 +201,12 @@ pub(super) async fn save(
             let (registry, sha256) = (registry.clone(), blob.sha256.clone());
             Box::pin(async move { Ok(Box::pin(registry.get(&sha256).await.map_err(into_error)?) as Reader) })
         };
-        all.blobs.push(Blobs { what: image.what.clone(), digests: image.blobs().collect(), open: Box::new(open) });
+        all.blobs.push(Blobs {
+            what: image.what.clone(),
+            project: project.name.clone(),
+            digests: image.blobs().collect(),
+            open: Box::new(open),
+        });
     }
     if !images.is_empty() {
         let list = serde_json::to_vec_pretty(&List { format: FORMAT, images })?;

@@ -13,7 +13,6 @@ use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{preview, project};
 use bko_apps_data_core::dump::listing;
-use bko_backup_cluster::phrase::of_project;
 use bko_backup_cluster::{Contribution, Installation, Saved, api};
 use bko_base::error::one_line;
 use bko_base::object::Live;
@@ -60,23 +59,27 @@ pub(super) async fn contribution(installation: &Installation, scope: Scope) -> R
             images::save(installation, &key, &state, scope == Scope::Everything, &mut part).await?;
             anyhow::Ok((objects, state, part))
         };
-        let (mut objects, state, part) = match planned.await {
+        let (mut objects, state, mut part) = match planned.await {
             Ok(planned) => planned,
             Err(error) => {
                 let why = printable::line(&one_line(&error), 500);
-                all.failed.push(format!("{}, which cannot be read: {why}", of_project(&"the current state", &name)));
+                let failed = vec![format!("the current state of the project {name}, which cannot be read: {why}")];
+                all.append(&name, Contribution { failed, ..Contribution::default() });
                 all.left_out.push(name);
                 continue;
             }
         };
-        all.append(part);
+        // So far these are about images in general, so they belong to no project and are listed once.
+        part.not_held.retain(|what| !all.not_held.contains(what));
+        all.not_held.append(&mut part.not_held);
         match scope {
-            Scope::Everything => dumps.save(&state, &mut all).await?,
+            Scope::Everything => dumps.save(&state, &mut part).await?,
             // The archive's images are taken only if the save has none, as after the registry has lost them.
-            Scope::Changes => all.borrowed.extend(dumps::folders(&state).chain([format!("{}{name}", images::IMAGES)])),
+            Scope::Changes => part.borrowed.extend(dumps::folders(&state).chain([format!("{}{name}", images::IMAGES)])),
         }
         summary::mark_opted_out(&state, &mut objects);
-        summary::add(&state, why_volumes_are_off(installation), &mut all);
+        summary::add(&state, why_volumes_are_off(installation), &mut part);
+        all.append(&name, part);
         if state.app.is_some_and(|app| app.metadata.deletion_timestamp.is_none()) {
             all.projects.push(name.clone());
         }

@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use anyhow::{Context as _, Result};
 use bko_backup::Digest;
-use bko_backup_cluster::phrase::of_project;
 use bko_backup_cluster::{Blobs, Contribution, Reader, Restore, Stage, Step};
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
@@ -42,8 +41,8 @@ pub(super) async fn save(
         let (store, sha256) = (store.clone(), blob.sha256.clone());
         Box::pin(async move { Ok(Box::pin(store.get(&sha256).await.map_err(into_error)?) as Reader) })
     };
-    let what = of_project(&"a source", project);
-    all.blobs.push(Blobs { what, digests: vec![pointer.blob], open: Box::new(open) });
+    let what = format!("a source of the project {project}");
+    all.blobs.push(Blobs { what, project: project.into(), digests: vec![pointer.blob], open: Box::new(open) });
     Ok(())
 }
 

@@ -9,7 +9,6 @@ use std::io::Seek as _;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps_core::api::App;
 use bko_apps_core::project;
-use bko_backup_cluster::phrase::of_project;
 use bko_backup_cluster::{Conflict, Contents, Contribution, Data, Reader, Restore};
 use bko_base::error::hinted;
 use bko_engine::cli::exit::Failure;
@@ -65,7 +64,7 @@ pub(super) async fn save(
         let stream = format!("{SOURCES}{id}/{sha256}");
         if !sources.holds(&sha256).await.map_err(into_error)? {
             all.missed
-                .push(format!("the source {}, which is missing from the source store", of_project(&sha256, name)));
+                .push(format!("the source {sha256} of the project {name}, which is missing from the source store"));
             all.borrowed.extend((scope == Scope::Changes).then_some(stream));
             continue;
         }
@@ -76,7 +75,7 @@ pub(super) async fn save(
         // A source that fails in the middle of the archive would take the archive along.
         let mut bytes = Box::pin(sources.get(&sha256).await.map_err(into_error)?);
         if let Err(error) = tokio::io::copy(&mut bytes, &mut tokio::io::sink()).await {
-            all.failed.push(format!("the source {}, which cannot be read: {error}", of_project(&sha256, name)));
+            all.failed.push(format!("the source {sha256} of the project {name}, which cannot be read: {error}"));
             continue;
         }
         let open =

@@ -20,9 +20,7 @@ use bko_base::value::did_you_mean;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub use self::apply::{
-    added_domains, apply, assign_access, check_access, check_exposure, check_sites,
-};
+pub use self::apply::{added_domains, apply, assign_access, check_access, check_exposure, check_sites};
 pub use self::find::{File, find};
 pub use self::keys::parse;
 pub use self::stack::has_only_process_images;

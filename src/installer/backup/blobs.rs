@@ -40,6 +40,9 @@ pub(crate) struct Tally {
     /// What is not, and why.
     #[serde(skip)]
     pub(crate) missed: Vec<String>,
+    /// The project of each phrase in `missed`.
+    #[serde(skip)]
+    pub(crate) projects: Vec<String>,
     pub(crate) count: usize,
     pub(crate) bytes: u64,
     /// Those that no earlier backup had stored.
@@ -143,6 +146,7 @@ impl<'a> Store<'a> {
                         tally
                             .missed
                             .push(format!("{}, since its part {} cannot be read: {why}", blobs.what, blob.sha256));
+                        tally.projects.push(blobs.project.clone());
                         continue 'all;
                     }
                 }

@@ -3,6 +3,7 @@
 //! Objects are saved and restored for all families alike. Data is a family's own matter: it streams it in, and its
 //! steps read it again. Nothing is done while a family plans; the futures of [`Data`] and [`Step`] run later, in order.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::pin::Pin;
 
@@ -96,8 +97,6 @@ pub struct StateDir {
 }
 
 /// A family's plan of a backup. The backup fails unless all its objects and streams are written.
-///
-/// A restore of some projects leaves out the phrases that say `of the project NAME` of another.
 #[derive(Default)]
 pub struct Contribution<'a> {
     /// Objects, Secrets and namespaces, in the order in which they are made again. Owners may come at any place.
@@ -124,17 +123,19 @@ pub struct Contribution<'a> {
     pub left_out: Vec<String>,
     /// The streams that a restore of a save takes from the last full archive. A name that ends with `/` is a folder.
     pub borrowed: Vec<String>,
+    /// The project of each phrase that is about one. A restore of other projects does not print it.
+    pub phrase_projects: BTreeMap<String, String>,
 }
 
 impl Contribution<'_> {
-    /// Adds a part that was planned separately, such as one project.
-    pub fn append(&mut self, part: Self) {
+    /// Adds the part of one project. All its phrases are about that project.
+    pub fn append(&mut self, project: &str, part: Self) {
         let Self {
             objects,
             data,
             bytes,
             blobs,
-            mut not_held,
+            not_held,
             missed,
             dated,
             beside,
@@ -142,8 +143,10 @@ impl Contribution<'_> {
             projects,
             left_out,
             borrowed,
+            phrase_projects: _,
         } = part;
-        not_held.retain(|what| !self.not_held.contains(what));
+        let phrases = [&not_held, &missed, &beside, &failed].into_iter().flatten();
+        self.phrase_projects.extend(phrases.map(|phrase| (phrase.clone(), project.to_owned())));
         self.objects.extend(objects);
         self.data.extend(data);
         self.bytes += bytes;
@@ -183,6 +186,8 @@ pub struct Data<'a> {
 pub struct Blobs {
     /// A phrase such as `the image of v3 of the project shop`.
     pub what: String,
+    /// The project that it belongs to.
+    pub project: String,
     /// Its parts.
     pub digests: Vec<Digest>,
     /// Where they come from.

@@ -61,9 +61,22 @@ pub(crate) struct Manifest {
     /// The entries, or folders of entries, that a save leaves to the last full archive.
     #[serde(default)]
     pub(crate) borrowed: Vec<String>,
+    /// The project of each phrase in `not_held` and `beside` that is about one. Release 0.3.0 did not record it.
+    #[serde(default)]
+    pub(crate) phrase_projects: Option<BTreeMap<String, String>>,
 }
 
 impl Manifest {
+    /// Whether a phrase is about one of these projects or about none, or no project is chosen.
+    pub(crate) fn concerns(&self, phrase: &str, projects: &[String]) -> bool {
+        let project = match &self.phrase_projects {
+            Some(recorded) => recorded.get(phrase).map(String::as_str),
+            // Archives up to release 0.3.0 have the project only in these words.
+            None => phrase.split_once(" of the project ").and_then(|(_, rest)| rest.split([' ', ',', ':']).next()),
+        };
+        projects.is_empty() || project.is_none_or(|name| projects.iter().any(|chosen| chosen == name))
+    }
+
     pub(crate) fn add_failures(&mut self, failures: &[String]) {
         for list in [&mut self.not_held, &mut self.missed, &mut self.failed] {
             list.extend_from_slice(failures);
@@ -73,6 +86,7 @@ impl Manifest {
     /// Records what a restore has to find elsewhere for a family.
     pub(crate) fn add_gaps(&mut self, family: &str, saved: &Contribution<'_>) {
         self.add_failures(&saved.failed);
+        self.phrase_projects.get_or_insert_default().extend(saved.phrase_projects.clone());
         self.left_out.extend_from_slice(&saved.left_out);
         self.borrowed.extend(saved.borrowed.iter().map(|name| data_path(family, name)));
     }

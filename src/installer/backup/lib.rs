@@ -21,7 +21,6 @@ mod layout;
 mod note;
 mod outcome;
 mod ownership;
-pub mod phrase;
 mod restore;
 mod shelf;
 mod summary;

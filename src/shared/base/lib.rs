@@ -48,7 +48,6 @@ pub mod shell;
 pub mod stopped_step;
 pub mod table;
 pub mod tar_headers;
-pub mod template;
 pub mod text;
 pub mod value;
 pub mod write;

@@ -90,5 +90,9 @@ pub(super) fn explain(pass: &mut Pass<'_>, state: State) -> Step<State> {
         return Ok(state);
     }
     let release = pass.release(pass.status.target_release);
-    Ok(awaited(pass, release)?.map_or(state, |wait| State { phase: AppPhase::Deploying, reason: "Waking".into(), ..wait }))
+    Ok(awaited(pass, release)?.map_or(state, |wait| State {
+        phase: AppPhase::Deploying,
+        reason: "Waking".into(),
+        ..wait
+    }))
 }

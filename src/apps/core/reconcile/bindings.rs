@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::Question;
 use super::context::{POLL_INTERVAL, Pass, State, Step, ask, hash, label};
-use crate::api::{AppPhase, Basis, Binding, READY, annotation, ReadySubject};
+use crate::api::{AppPhase, Basis, Binding, READY, ReadySubject, annotation};
 use crate::bindings::{Addon, AddonKind, PUBLIC_ENDPOINT};
 use crate::project;
 
@@ -164,7 +164,8 @@ fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
 
 /// The state of a release that waits for an add-on. `why` says why that is not ready.
 pub(super) fn waiting_for(binding: &Binding, why: &str) -> State {
-    let subject = ReadySubject { addon: Some(binding.to_string()), detail: Some(why.into()), ..ReadySubject::default() };
+    let subject =
+        ReadySubject { addon: Some(binding.to_string()), detail: Some(why.into()), ..ReadySubject::default() };
     State::new(AppPhase::Pending, "WaitingForAddon", format!("the release waits for {binding}: {why}")).about(subject)
 }
 

@@ -274,7 +274,9 @@ fn ended(
         Err(Unavailable::Missing(why)) => {
             Err(Problem::new("ImageNotFound", format!("cannot find the image that the build pushed: {why}")))
         }
-        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) if is_overdue => Err(Problem::new("RegistryUnavailable", why)),
+        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) if is_overdue => {
+            Err(Problem::new("RegistryUnavailable", why))
+        }
         Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => return Ok((BuildPhase::Pushing, why)),
     };
     Ok(match checked {

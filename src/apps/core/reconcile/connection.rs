@@ -124,7 +124,9 @@ fn obstacle(pass: &Pass<'_>, connection: &Connection, head: &str) -> Step<Option
     match (repository(pass), &pass.observed.answers.checks) {
         (None, _) => unread(NO_TOKEN),
         (_, Some(Ok(checks))) => Ok(connection::obstacle(connection, checks)),
-        (_, Some(Err(Unavailable::Missing(why) | Unavailable::Away(why) | Unavailable::RateLimited(why)))) => unread(why),
+        (_, Some(Err(Unavailable::Missing(why) | Unavailable::Away(why) | Unavailable::RateLimited(why)))) => {
+            unread(why)
+        }
         (Some(repository), None) => {
             let basis = pass.annotation(annotation::NOTIFIED_AT).to_owned();
             ask(Question::Checks { repository, commit: head.into(), basis })

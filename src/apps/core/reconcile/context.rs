@@ -16,7 +16,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
-use crate::api::{App, AppPhase, AppStatus, Build, RehearsalPhase, Release, annotation, ReadySubject};
+use crate::api::{App, AppPhase, AppStatus, Build, ReadySubject, RehearsalPhase, Release, annotation};
 use crate::config::Config;
 use crate::preview::Terms;
 use crate::quantity::seconds;

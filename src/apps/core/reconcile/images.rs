@@ -6,7 +6,9 @@ use bko_base::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
 use super::{ImageQuery, Observed, Question, Unavailable, Write, connection, openness, source_file, support};
-use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label, ReadySubject};
+use crate::api::{
+    App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, ReadySubject, Source, annotation, label,
+};
 use crate::config::{Config, REGISTRY, STORE};
 use crate::connection::{SOURCE, follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
@@ -200,7 +202,11 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
         }
     };
     let poll = pass.config.git_poll_seconds;
-    pass.again(if matches!(answer, Err(Unavailable::Away(_) | Unavailable::RateLimited(_))) { RETRY.min(poll) } else { poll });
+    pass.again(if matches!(answer, Err(Unavailable::Away(_) | Unavailable::RateLimited(_))) {
+        RETRY.min(poll)
+    } else {
+        poll
+    });
     Ok(answer)
 }
 

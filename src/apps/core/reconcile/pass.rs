@@ -15,7 +15,7 @@ use super::{
     kept_images, new_volumes, openness, order, process_secrets, rehearsal_request, rehearsals, releases, restored,
     rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
 };
-use crate::api::{App, AppPhase, READY, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label, ReadySubject};
+use crate::api::{App, AppPhase, READY, ReadySubject, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
 use crate::{disk, edge, project, validate};
 

@@ -121,7 +121,9 @@ pub(super) fn look_up(pass: &mut Pass<'_>) -> Step<Result<(), State>> {
                 Err(problem) => (AppPhase::Failed, problem.reason, problem.message),
             },
             Err(Unavailable::Missing(why)) => (AppPhase::Failed, "ImageNotFound", why),
-            Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => (AppPhase::Pending, "RegistryUnavailable", why),
+            Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => {
+                (AppPhase::Pending, "RegistryUnavailable", why)
+            }
         };
         faults.push(State::new(phase, reason, format!("processes.{process}: image {reference}: {why}")));
     }

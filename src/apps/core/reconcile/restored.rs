@@ -4,7 +4,10 @@
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
 use super::{Question, Unavailable, Write, bindings, desired, images, saved_images, status, volumes};
-use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, Reason, Release, ReleaseSpec, Restored, annotation, label, ReadySubject};
+use crate::api::{
+    AppPhase, Build, BuildPhase, BuildSpec, Image, ReadySubject, Reason, Release, ReleaseSpec, Restored, annotation,
+    label,
+};
 use crate::bindings::{Addon, AddonKind};
 use crate::data_kind::{BackupMethod, DataKind};
 use crate::promotion::Promotion;

@@ -27,7 +27,7 @@ use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
 use super::{Write, addon_sleep, held_release, order, prestart, releases, restore_points, status, volumes};
-use crate::api::{AppPhase, Prestart, READY, Release, RolloutFailure, label, ReadySubject};
+use crate::api::{AppPhase, Prestart, READY, ReadySubject, Release, RolloutFailure, label};
 use crate::render;
 use crate::validate::order::is_stack;
 use crate::validate::{Problem, RELEASE};
@@ -197,7 +197,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<State>
         let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
         if let Some(other) = others.find(|job| job::end(job).is_none()) {
             let earlier = label(&other.metadata, label::RELEASE).unwrap_or_default();
-            return Ok(Some(releasing(format!("v{number} is waiting for the release command of v{earlier} to finish"))));
+            return Ok(Some(releasing(format!(
+                "v{number} is waiting for the release command of v{earlier} to finish"
+            ))));
         }
         if let Some(obstacle) = restore_points::awaited(pass, release) {
             return Ok(hold_back(pass, release, obstacle)?.map(releasing));
@@ -310,12 +312,8 @@ fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailu
             State::new(AppPhase::Failed, &reason, format!("v{release}: {message}")).about(subject)
         }
         (None, Health::Failing(Finding { problem, hint, .. })) => State { hint, subject: None, ..problem.into() },
-        (None, Health::Waiting(why)) if is_waking(pass) => {
-            why.state("Waking", &format!("v{live} wakes"))
-        }
-        (None, Health::Waiting(why)) => {
-            why.state("Deploying", &format!("v{live} is live"))
-        }
+        (None, Health::Waiting(why)) if is_waking(pass) => why.state("Waking", &format!("v{live} wakes")),
+        (None, Health::Waiting(why)) => why.state("Deploying", &format!("v{live} is live")),
         (None, Health::Complete) => State::new(AppPhase::Running, "Running", format!("v{live} runs")),
     }
 }

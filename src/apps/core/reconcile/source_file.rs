@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
-use crate::api::{App, AppPhase, Build, BuildPhase, label, ReadySubject};
+use crate::api::{App, AppPhase, Build, BuildPhase, ReadySubject, label};
 use crate::rehearsal_request::is_rehearsal_build;
 use crate::settings_file::opening::Guards;
 use crate::settings_file::source::{Following, SourceFile};

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use bko_apps_core::api::{Blob, BuildFailure, BuildPhase, Commit};
-use bko_apps_core::job::{FileUse, Order, Report};
 use bko_apps_core::job::IMAGE_PUSHED;
+use bko_apps_core::job::{FileUse, Order, Report};
 use bko_apps_core::validate;
 use bko_engine::cli::exit::{Code, Failure};
 

@@ -11,7 +11,10 @@ pub(crate) mod standing;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bko_apps_core::api::{App, AppPhase, AppStatus, CertificateState, Rehearsal, Release, WAITING_FOR_ACCEPTANCE, annotation, label, RehearsalPhase};
+use bko_apps_core::api::{
+    App, AppPhase, AppStatus, CertificateState, Rehearsal, RehearsalPhase, Release, WAITING_FOR_ACCEPTANCE, annotation,
+    label,
+};
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
 use bko_apps_data_core::rehearsal_report;
@@ -203,7 +206,10 @@ impl Request {
             && own.certificate == Some(CertificateState::Issuing)
             && start.elapsed() < CERTIFICATE_TIMEOUT
         {
-            self.emit_once("step", Event::titled(StageKind::Other, &format!("Waiting for the certificate of {}", own.host)));
+            self.emit_once(
+                "step",
+                Event::titled(StageKind::Other, &format!("Waiting for the certificate of {}", own.host)),
+            );
             tokio::time::sleep(POLL_INTERVAL).await;
             if let Ok(Some(App { status: Some(now), .. })) = self.ctx.get::<App>(&self.ctx.name).await {
                 status.domains = now.domains;

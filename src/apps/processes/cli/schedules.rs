@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{AppStatus, RunResult, ScheduleStatus, ScheduledRun, NotStarted};
+use bko_apps_core::api::{AppStatus, NotStarted, RunResult, ScheduleStatus, ScheduledRun};
 use bko_base::clock::Clock;
 use bko_base::{elapsed, table};
 use clap::{Args, Subcommand};
@@ -223,10 +223,7 @@ mod tests {
     #[test]
     fn only_a_run_that_has_started_points_to_its_log() {
         let hint = |not_started| hint(not_started, "typo", "the log");
-        assert!(
-            hint(Some(NotStarted::StartError))
-                .contains("processes.typo.command")
-        );
+        assert!(hint(Some(NotStarted::StartError)).contains("processes.typo.command"));
         assert!(hint(Some(NotStarted::Unscheduled)).contains("app resize typo=SIZE"));
         assert_eq!(hint(None), "see the log");
     }

@@ -238,8 +238,9 @@ mod tests {
     fn a_failed_release_is_tried_again_as_it_is_and_a_failed_build_is_built_again() {
         let after = |latest: u32, subject: serde_json::Value| {
             let releases = json!([{"spec": {"number": 2}}, {"spec": {"number": 1}}]);
-            let mut now =
-                snapshot(json!({"status": {"liveRelease": 1, "latestRelease": latest, "subject": subject}, "releases": releases}));
+            let mut now = snapshot(
+                json!({"status": {"liveRelease": 1, "latestRelease": latest, "subject": subject}, "releases": releases}),
+            );
             now.cause = Some(Cause::default());
             let app = Overview::from(&now);
             (app.needs_rebuild, app.can_restart, app.rollback_to)

@@ -93,6 +93,8 @@ impl Backup<'_> {
         };
         let tally = store.save(&all, &self.countdown).await?;
         planned.manifest.add_failures(&tally.missed);
+        let projects = tally.missed.iter().cloned().zip(tally.projects.iter().cloned());
+        planned.manifest.phrase_projects.get_or_insert_default().extend(projects);
         Ok((planned.write(archive, &self.countdown).await?, tally))
     }
 

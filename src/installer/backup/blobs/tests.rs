@@ -30,7 +30,12 @@ fn image(parts: &'static [&'static str]) -> Blobs {
         let text = parts.iter().find(|part| digest(part) == *blob).unwrap().replace("rotten", "others");
         Box::pin(async move { Ok(Box::pin(Cursor::new(text)) as Reader) })
     };
-    Blobs { what: parts.join("+"), digests: parts.iter().copied().map(digest).collect(), open: Box::new(open) }
+    Blobs {
+        what: parts.join("+"),
+        project: "shop".into(),
+        digests: parts.iter().copied().map(digest).collect(),
+        open: Box::new(open),
+    }
 }
 
 /// A folder that is gone at the end of the test.

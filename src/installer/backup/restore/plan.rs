@@ -13,7 +13,6 @@ use super::args::RestoreArgs;
 use crate::contract::{Closing, Step, Verdict};
 use crate::failpoint::Countdown;
 use crate::layout::{Manifest, Opened};
-use crate::phrase;
 
 /// How many independent steps run at once.
 const STEPS_AT_ONCE: usize = 4;
@@ -65,9 +64,11 @@ struct ArchiveId<'a> {
 impl<'a> Plan<'a> {
     pub(super) fn new(name: String, location: String, opened: &Opened, projects: &[String]) -> Self {
         let Manifest { beside, not_held, .. } = &opened.manifest;
-        let beside = beside.iter().map(|what| format!("the backup location contained {what}"));
-        let notes = beside.chain(not_held.iter().map(|what| format!("the archive does not contain {what}")));
-        let notes = notes.filter(|note| concerns(note, projects)).collect();
+        let is_shown = |what: &&String| opened.manifest.concerns(what, projects);
+        let beside = beside.iter().filter(is_shown).map(|what| format!("the backup location contained {what}"));
+        let notes =
+            beside.chain(not_held.iter().filter(is_shown).map(|what| format!("the archive does not contain {what}")));
+        let notes = notes.collect();
         Self {
             name,
             location,
@@ -145,11 +146,6 @@ impl<'a> Plan<'a> {
         verdicts.retain(|verdict| !args.no_wait || verdict.is_unknown());
         require_all(&verdicts)
     }
-}
-
-/// Whether a note is about one of these projects, or about none.
-fn concerns(note: &str, projects: &[String]) -> bool {
-    projects.is_empty() || phrase::project(note).is_none_or(|name| projects.iter().any(|project| project == name))
 }
 
 fn require_all(verdicts: &[Verdict]) -> Result<(), Failure> {
@@ -305,7 +301,15 @@ mod tests {
     #[test]
     fn a_restore_of_one_project_is_told_nothing_of_the_others() {
         let (note, shop) = ("the volume a of the project shop-2, which is empty", ["shop".to_owned()]);
-        assert!(concerns(note, &[]) && concerns(note, &["shop-2".into()]) && concerns("the previews", &shop));
-        assert!(!concerns(note, &shop) && concerns("the log of the database a of the project shop", &shop));
+        let mut saved = crate::Contribution::default();
+        saved.append("shop-2", crate::Contribution { not_held: vec![note.into()], ..Default::default() });
+        let (mut new, old) = (Manifest::default(), Manifest::default());
+        new.add_gaps("apps", &saved);
+        for manifest in [&new, &old] {
+            assert!(manifest.concerns(note, &[]) && manifest.concerns(note, &["shop-2".into()]));
+            assert!(!manifest.concerns(note, &shop) && manifest.concerns("the previews", &shop));
+        }
+        assert!(old.concerns("the log of the database a of the project shop", &shop));
+        assert!(new.concerns("any words of the project blog", &shop), "a new archive's words are not read");
     }
 }

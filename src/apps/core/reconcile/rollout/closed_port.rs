@@ -6,7 +6,7 @@ use bko_base::printable;
 
 use super::container;
 use super::finding::Finding;
-use crate::api::{Release, ProbeResult};
+use crate::api::{ProbeResult, Release};
 use crate::reconcile::context::{Pass, Step};
 use crate::reconcile::masking;
 

@@ -137,7 +137,8 @@ fn stopping_predecessor<'a>(pass: &Pass<'_>, name: &str, live: &Deployment) -> S
     if strategy != Some("Recreate") || !pass.pods()?.iter().any(is_stopping) {
         return Ok(None);
     }
-    let problem = Problem::of_process(LATE, name, "waiting for the old instance to stop, which may take its whole stopTimeout");
+    let problem =
+        Problem::of_process(LATE, name, "waiting for the old instance to stop, which may take its whole stopTimeout");
     let hint = "make the process exit on SIGTERM or lower its stopTimeout, and check the old instance's node";
     Ok(Some(Health::Waiting(Finding { problem, hint: Some(hint.into()), pod: None })))
 }

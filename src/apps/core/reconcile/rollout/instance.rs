@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::container::{self, last_exit, status};
 use super::finding::{Finding, Health, LATE, starts};
 use super::{hints, probe, room};
-use crate::api::{InstanceExit, label, ProbeResult};
+use crate::api::{InstanceExit, ProbeResult, label};
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
 use crate::reconcile::{masking, prestart};
 use crate::render::{AGENT_CONTAINER, FILL_CONTAINER, WAIT_CONTAINER};
@@ -248,7 +248,8 @@ impl<'a> Instance<'a, '_> {
                 let is_final = on_node >= PULL_TIMEOUT && !self.may_yet_pull();
                 // The cause comes last, after the image's name in quotes, several times over.
                 let cause = detail.rsplit_once("\": ").filter(|_| !is_final).map_or(&**detail, |(_, cause)| cause);
-                let problem = Problem::of_process("ImagePull", name, &format!("its node cannot pull the image: {cause}"));
+                let problem =
+                    Problem::of_process("ImagePull", name, &format!("its node cannot pull the image: {cause}"));
                 (Finding::obstacle(problem).shown_as(Some(format!("{name}: pulling the image")), None), is_final)
             }
             Why::Config => {

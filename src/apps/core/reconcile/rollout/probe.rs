@@ -16,7 +16,10 @@ pub(super) enum Seen {
     /// The check with this description has no result yet.
     Pending(String),
     ClosedPort(i32),
-    Timeout { request: String, seconds: i32 },
+    Timeout {
+        request: String,
+        seconds: i32,
+    },
     /// Any other failure, as a sentence.
     Failure(String),
 }
@@ -125,7 +128,9 @@ pub(super) fn explain(
     let other_port = format!("set your port as {} in shpyrd.yaml", key("port"));
     let listen = format!("listen on {address}, and on the port in $PORT, or {other_port}; {slow}");
     match seen {
-        None if probe.is_none() => (Seen::Failure("the instance is running, but its node does not report it as ready".into()), slow),
+        None if probe.is_none() => {
+            (Seen::Failure("the instance is running, but its node does not report it as ready".into()), slow)
+        }
         None => (Seen::Pending(format!("the health check of {asked}")), listen),
         Some(seen) if seen.contains("connection refused") => (Seen::ClosedPort(port), listen),
         Some(seen) if is_timeout(seen) => (
@@ -135,7 +140,10 @@ pub(super) fn explain(
         Some(seen) => {
             // Go puts the URL first, with the address of this one pod.
             let why = quoted(seen.split_once("\": ").map_or(seen, |(_, why)| why));
-            (Seen::Failure(format!("{asked} failed: {why}")), format!("make the app serve plain HTTP on port {port}; {slow}"))
+            (
+                Seen::Failure(format!("{asked} failed: {why}")),
+                format!("make the app serve plain HTTP on port {port}; {slow}"),
+            )
         }
     }
 }

@@ -4,8 +4,10 @@ use bko_base::printable;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::failure::record;
-use crate::api::{Acceptance, AppPhase, REHEARSAL_FAILED, REHEARSING, Rehearsal, RehearsalPhase, Release, ReleaseRehearsal,
-    RolloutFailure, WAITING_FOR_ACCEPTANCE, annotation, ReadySubject};
+use crate::api::{
+    Acceptance, AppPhase, REHEARSAL_FAILED, REHEARSING, ReadySubject, Rehearsal, RehearsalPhase, Release,
+    ReleaseRehearsal, RolloutFailure, WAITING_FOR_ACCEPTANCE, annotation,
+};
 use crate::reconcile::cancel::CANCELLED;
 use crate::reconcile::context::{Pass, State, Step, Stop};
 use crate::reconcile::{Write, rehearsals, status};
@@ -46,7 +48,8 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Step<Option<Sta
 
 fn rehearsing(release: u32, rehearsal: u32, step: &str) -> State {
     let colon = if step.is_empty() { "" } else { ": " };
-    let state = State::new(AppPhase::Releasing, REHEARSING, format!("v{release} is rehearsed as r{rehearsal}{colon}{step}"));
+    let state =
+        State::new(AppPhase::Releasing, REHEARSING, format!("v{release} is rehearsed as r{rehearsal}{colon}{step}"));
     let detail = (!step.is_empty()).then(|| step.to_owned());
     state.about(ReadySubject { release: Some(release), rehearsal: Some(rehearsal), detail, ..ReadySubject::default() })
 }

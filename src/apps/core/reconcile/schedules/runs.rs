@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube_core::ResourceExt as _;
 use serde_json::Value;
 
-use crate::api::{InstanceExit, RunResult, ScheduleStatus, ScheduledRun, label, NotStarted};
+use crate::api::{InstanceExit, NotStarted, RunResult, ScheduleStatus, ScheduledRun, label};
 use crate::reconcile::context::{Pass, Step, label};
 use crate::reconcile::rollout::hints;
 use crate::reconcile::{Write, masking};
@@ -163,7 +163,10 @@ mod tests {
             "Failed: ran out of memory"
         );
         assert_eq!(told(None, failed, Some(LATE), json!({"exitCode": 0})), "TimedOut: timed out");
-        assert!(told(None, Some(LATE), None, Value::Null).starts_with("TimedOut (Unscheduled): timed out, and may have lacked"));
+        assert!(
+            told(None, Some(LATE), None, Value::Null)
+                .starts_with("TimedOut (Unscheduled): timed out, and may have lacked")
+        );
         assert_eq!(told(stopped, Some(LATE), None, code), "Stopped: was stopped");
         for (said, why) in [
             (
@@ -175,7 +178,10 @@ mod tests {
             ("", ""),
         ] {
             let exit = json!({"exitCode": 128, "reason": "StartError", "message": said});
-            assert_eq!(told(None, failed, None, exit), format!("Failed (StartError): could not start its command{why}"));
+            assert_eq!(
+                told(None, failed, None, exit),
+                format!("Failed (StartError): could not start its command{why}")
+            );
         }
         assert_eq!(told(stopped, None, None, Value::Null), "Succeeded: succeeded");
     }

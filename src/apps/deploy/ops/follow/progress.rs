@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{AppPhase, AppStatus, Process, REHEARSING, ReleaseRehearsal, ReleaseSpec, WAITING_FOR_ACCEPTANCE, ProbeResult, ReadySubject};
+use bko_apps_core::api::{
+    AppPhase, AppStatus, ProbeResult, Process, REHEARSING, ReadySubject, ReleaseRehearsal, ReleaseSpec,
+    WAITING_FOR_ACCEPTANCE,
+};
 
 use crate::ops::context::ready;
 use crate::ops::event::{Event, StageKind};
@@ -99,7 +102,8 @@ impl Progress {
         let Some(subject @ ReadySubject { release: Some(release), .. }) = command else {
             return self.step(status, &[AppPhase::Releasing]);
         };
-        let (step, title) = (format!("The release command of v{release} runs"), format!("Release command of v{release}"));
+        let (step, title) =
+            (format!("The release command of v{release} runs"), format!("Release command of v{release}"));
         let step = self.once("step", Event::stage(step, StageKind::Other, &title, ""));
         // What delays the release command is no step of its own.
         step.into_iter().chain(obstacle(subject).and_then(|why| self.once("obstacle", why))).collect()
@@ -188,7 +192,9 @@ fn stage(status: &AppStatus, step: String) -> Event {
     let (reason, message) = ready(&status.conditions);
     match status.subject.as_ref() {
         _ if reason == "NoSource" => Event::stage(step, StageKind::News, "Nothing is deployed yet", ""),
-        None if status.phase.unwrap_or_default() == AppPhase::Pending => Event::stage(step, StageKind::Other, "Waiting", message),
+        None if status.phase.unwrap_or_default() == AppPhase::Pending => {
+            Event::stage(step, StageKind::Other, "Waiting", message)
+        }
         subject => stage_of(subject, step),
     }
 }
@@ -304,7 +310,8 @@ mod tests {
 
     #[test]
     fn a_check_that_passes_only_as_a_redirect_is_a_warning() {
-        let subject = ReadySubject { process: Some("web".into()), detail: Some("why".into()), ..ReadySubject::default() };
+        let subject =
+            ReadySubject { process: Some("web".into()), detail: Some("why".into()), ..ReadySubject::default() };
         assert_eq!(obstacle(&subject), Some(Event::Obstacle { process: "web".into(), detail: "why".into() }));
         let redirect = ReadySubject { probe: Some(ProbeResult::Redirect), ..subject };
         assert_eq!(obstacle(&redirect), Some(Event::Warning("why".into())));

@@ -30,7 +30,8 @@ fn the_real_port_is_named_after_half_a_minute_and_the_rollout_keeps_waiting() {
     world.settle();
     let waits = &world.status().conditions[0].message;
     assert!(waits.ends_with("nothing listens on port 8080") && world.status().hint.is_none(), "{waits}");
-    let subject = json!({"process": "web", "probe": "ClosedPort", "detail": "web: waiting for it to listen on port 8080"});
+    let subject =
+        json!({"process": "web", "probe": "ClosedPort", "detail": "web: waiting for it to listen on port 8080"});
     assert_eq!(json!(world.status().subject), subject);
     world.second = 30;
     world.settle();

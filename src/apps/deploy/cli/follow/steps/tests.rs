@@ -134,7 +134,8 @@ fn calm_deploys_give_a_long_step_from_the_cache_one_line() {
 #[test]
 fn a_report_stands_below_its_rehearsal_which_has_its_verdict() {
     for (headline, has_passed) in [("Rehearsal r1 of v2 has passed.", true), ("Rehearsal r1 of v2 is held.", false)] {
-        let (mut steps, at) = after(&["==> rehearsal|Rehearsal r1 of v2|\n==> rehearsal|Rehearsal r1 of v2|it restores db"]);
+        let (mut steps, at) =
+            after(&["==> rehearsal|Rehearsal r1 of v2|\n==> rehearsal|Rehearsal r1 of v2|it restores db"]);
         assert!(frame(&mut steps, at, 24)[1][0].contains("Rehearsal r1 of v2: it restores db"));
         steps.take(Event::Rehearsed { passed: has_passed, notice: headline.into() }, at);
         let [past, block] = frame(&mut steps, at, 24);

@@ -44,7 +44,7 @@ pub use ownership::{
     is_applied, is_ours, predecessors, resolve, taken_over, tracker, without, without_predecessors,
 };
 pub use prune::{Deletion, Orphan, PruneGuard, Pruned};
-pub use record::{FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
+pub use record::{FORMAT, HISTORY, Origin, PREVIOUS_RELEASE, Progress, Record, Revision, Run, Settings};
 pub use release::{Chart, MappedValues, ReleaseValues};
 pub use replace::{Cause, Loss, immutable, loss};
 pub use safe_default::SafeDefault;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use semver::Version;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -13,6 +14,10 @@ use crate::object::{Object, ObjectId};
 
 /// Version of the record's format that this executable writes.
 pub const FORMAT: u32 = 2;
+
+/// The release before this one. A rollback goes no further back, because only that release is tested with what this one
+/// stores.
+pub const PREVIOUS_RELEASE: Version = Version::new(0, 3, 0);
 
 /// How many revisions are kept.
 pub const HISTORY: usize = 10;
@@ -186,6 +191,20 @@ impl Record {
             }
         }
     }
+
+    /// The version that rendered a revision's objects. A rollback applies those of the revision that it returns to.
+    pub fn version_of<'a>(&'a self, revision: &'a Revision) -> &'a str {
+        let source = match revision.origin {
+            Origin::Rollback(number) if number < revision.revision => self.revision(Some(number)),
+            Origin::Rollback(_) | Origin::Init => None,
+        };
+        source.map_or(revision.run.version.as_str(), |source| self.version_of(source))
+    }
+
+    /// Whether a revision's objects are of a release before [`PREVIOUS_RELEASE`].
+    pub fn is_too_old_for_rollback(&self, revision: &Revision) -> bool {
+        Version::parse(self.version_of(revision)).is_ok_and(|version| version < PREVIOUS_RELEASE)
+    }
 }
 
 fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<InventoryEntry> {
@@ -251,4 +270,40 @@ pub(super) fn pending(plan: &Plan, installed: Option<&Record>, settings: &Settin
 fn sorted(mut inventory: Vec<InventoryEntry>) -> Vec<InventoryEntry> {
     inventory.sort_by(|a, b| a.id.cmp(&b.id));
     inventory
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rollback_reaches_only_objects_of_the_previous_release_or_later() {
+        let run = |version: &str| Run {
+            state: Progress::Installed,
+            message: None,
+            version: version.into(),
+            settings: Settings::default(),
+            started: Timestamp::UNIX_EPOCH,
+            finished: None,
+        };
+        let previous = PREVIOUS_RELEASE.to_string();
+        let runs = [
+            ("0.2.0", Origin::Init),
+            (previous.as_str(), Origin::Init),
+            (previous.as_str(), Origin::Rollback(1)),
+            (previous.as_str(), Origin::Rollback(3)),
+            (VERSION, Origin::Init),
+            (VERSION, Origin::Rollback(2)),
+        ];
+        let history = (1..).zip(runs).map(|(revision, (version, origin))| Revision {
+            revision,
+            origin,
+            run: run(version),
+            counts: Counts::default(),
+            objects: Vec::new(),
+        });
+        let record = Record { format: FORMAT, run: run(VERSION), inventory: Vec::new(), history: history.collect() };
+        let refused = Vec::from_iter(record.history.iter().map(|revision| record.is_too_old_for_rollback(revision)));
+        assert_eq!(refused, [true, false, true, true, false, false]);
+    }
 }

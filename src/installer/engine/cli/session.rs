@@ -108,6 +108,10 @@ pub fn failure(error: InstallError) -> Failure {
             .hint(format!("delete them with --delete-{data}; `bko-install cluster uninstall` keeps them")),
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
             .hint("fix what blocks the deletion, and run the same command again to continue"),
+        error @ InstallError::RevisionTooOld { .. } => Failure::new(Code::Refused, error).hint(
+            "nothing was changed; choose a later revision from `bko-install cluster history`, or restore a backup \
+             from before the upgrade into a new cluster with that version's executable",
+        ),
         error @ InstallError::LostSecret(_) => Failure::new(Code::Failed, error)
             .hint("`bko-install cluster init` recreates the Secret if the profile has its family or component; roll back after that"),
         InstallError::Adopt(AdoptError::Request(error)) => request(error),

@@ -72,6 +72,17 @@ pub enum InstallError {
     /// There is nothing to roll back to, or to remove.
     #[error("{0}")]
     Nothing(String),
+    /// The revision is of a release before the previous one.
+    #[error(
+        "revision {revision} is of version {version}, but a rollback goes back only to the previous release, {}",
+        bko_core::plan::PREVIOUS_RELEASE
+    )]
+    RevisionTooOld {
+        /// Its number.
+        revision: u32,
+        /// The version that rendered its objects.
+        version: String,
+    },
     /// A Secret that an earlier revision needs is gone.
     #[error("Secret {0} of that revision no longer exists")]
     LostSecret(String),

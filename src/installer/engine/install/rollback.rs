@@ -48,6 +48,10 @@ impl Goal {
         let installed = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
         let record = installed.ok_or_else(|| InstallError::Nothing("nothing is installed in this cluster".into()))?;
         let revision = choose(&record, number)?.clone();
+        if record.is_too_old_for_rollback(&revision) {
+            let version = record.version_of(&revision).to_owned();
+            return Err(InstallError::RevisionTooOld { revision: revision.revision, version });
+        }
         let objects = record::objects(cluster, namespace, &revision).await.map_err(InstallError::Record)?;
         Ok(Self { record, revision, objects })
     }

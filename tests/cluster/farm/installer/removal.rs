@@ -196,6 +196,19 @@ pub(crate) async fn a_farm_is_rolled_back_with_its_keys_and_history_tells_it(
         .says("revision 9 does not exist: the recorded revisions are 1, 2, 3");
     // What the rolled back one was asked for is what a plain run carries over.
     farm.run("plan", &[]).await?.expect(0);
+
+    let maps: Api<ConfigMap> = Api::namespaced(farm.client(), &farm.names.operator);
+    let mut map = maps.get("bko-install").await?;
+    let text = map.data.as_mut().and_then(|data| data.get_mut("record.json")).context("no record.json")?;
+    let mut record: Value = serde_json::from_str(text)?;
+    record["history"][1]["version"] = "0.2.0".into();
+    *text = record.to_string();
+    maps.replace("bko-install", &PostParams::default(), &map).await?;
+    for arguments in [&["2"][..], &["--dry-run"]] {
+        let refused = farm.found("rollback", arguments).await?.expect(5);
+        refused.says("revision 2 is of version 0.2.0, but a rollback goes back only to the previous release");
+    }
+    assert_eq!(farm.found("history", &[]).await?.expect(0).out, history.out);
     Ok(())
 }
 

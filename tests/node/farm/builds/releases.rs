@@ -1,5 +1,5 @@
-//! `make upgrade`: a release installs all its families, this executable upgrades them under load, and goes back.
-//! `releases.sh` has the commands.
+//! `make upgrade`: a release installs all its families, this executable upgrades them under load, and goes back
+//! if it is the previous release. `releases.sh` has the commands.
 
 mod data;
 mod stacks;
@@ -126,37 +126,24 @@ async fn story(user: &User) -> Result<()> {
     if let Some(stacks) = &stacks {
         Box::pin(stacks.continue_after_upgrade()).await?;
     }
-    // The app's second release has fields that the schema of an earlier release cannot hold.
-    let lost_field = match (has_families, has_console, has_workflows) {
-        (true, false, _) => Some(".spec.runAs"),
-        (true, true, false) => Some(".spec.defaultEnv"),
-        (true, true, true) => Some(".spec.podDefaults"),
-        (false, ..) => None,
+    // Only the previous release has stacks.
+    let (Some(data), Some(workflows), Some(_)) = (&data, &workflows, &stacks) else {
+        let refusal = user.sh("! current cluster rollback").await?;
+        ensure!(refusal.contains("a rollback goes back only to the previous release"), "{refusal}");
+        ensure!(user.sh(IMAGES).await? == images, "the refused rollback has changed the servers");
+        return Ok(());
     };
-    Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images], lost_field)).await?;
-    if let Some(workflows) = &workflows {
-        workflows.continue_after_rollback().await?;
-    }
-    Ok(())
+    Box::pin(go_back(user, &pages, data, [&first, &images])).await?;
+    workflows.continue_after_rollback().await
 }
 
-/// `first` and `images` are those of the servers before and after the upgrade. With a `lost_field`, the rollback must
-/// first be refused for it.
-async fn go_back(
-    user: &User,
-    pages: &[String],
-    data: Option<&Data<'_>>,
-    [first, images]: [&str; 2],
-    lost_field: Option<&str>,
-) -> Result<()> {
-    let mut rollback = "current cluster rollback --timeout 5m".to_owned();
-    if let Some(field) = lost_field {
-        let refusal = user.sh(&format!("! {rollback}")).await?;
-        ensure!(refusal.contains(&format!("Release app-hello/hello-v2: {field} is no longer a field")), "{refusal}");
-        ensure!(user.sh(IMAGES).await? == images, "the refused rollback has changed the servers");
-        rollback.push_str(" --confirm-prune");
-    }
-    Box::pin(under_load(pages, user.sh(&rollback))).await?;
+/// `first` and `images` are those of the servers before and after the upgrade.
+async fn go_back(user: &User, pages: &[String], data: &Data<'_>, [first, images]: [&str; 2]) -> Result<()> {
+    // The app's second release has a field that the schema of the previous release cannot hold.
+    let refusal = user.sh("! current cluster rollback --timeout 5m").await?;
+    ensure!(refusal.contains("Release app-hello/hello-v2: .spec.podDefaults is no longer a field"), "{refusal}");
+    ensure!(user.sh(IMAGES).await? == images, "the refused rollback has changed the servers");
+    Box::pin(under_load(pages, user.sh("current cluster rollback --timeout 5m --confirm-prune"))).await?;
     eventually("the servers are rolled back", async || {
         let found = user.sh(IMAGES).await?;
         ensure!(found == first, "expected these images:\n{first}\nfound:\n{found}");
@@ -164,10 +151,8 @@ async fn go_back(
     })
     .await?;
     user.builds_from_the_cache("earlier").await?;
-    if let Some(data) = data {
-        data.revert_database().await?;
-        data.is_whole("earlier").await?;
-    }
+    data.revert_database().await?;
+    data.is_whole("earlier").await?;
     if let [package, app] = pages {
         // The earlier servers work with what the later ones have written.
         tokio::try_join!(user.step(&["earlier_package"]), user.sh("earlier app rollback --app hello"))?;

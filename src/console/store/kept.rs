@@ -27,10 +27,19 @@ fn broken(error: std::io::Error) -> Problem {
 }
 
 /// Brings the database to the version of these files. One that has tables is dumped first, or else not migrated.
-pub(crate) async fn migrate(settings: &Settings, files: &[schema::File]) -> Outcome<()> {
+///
+/// `encrypt_totp_keys` runs before the dump, which would otherwise preserve the keys in plain text.
+pub(crate) async fn migrate(
+    settings: &Settings,
+    files: &[schema::File],
+    encrypt_totp_keys: impl Future<Output = Outcome<()>>,
+) -> Outcome<()> {
     let mut engine = settings.engine().await?;
     let snapshot = engine.read().await.map_err(|problem| unavailable(format!("cannot be migrated: {problem}")))?;
     if snapshot.ledger.highest().is_some_and(|found| found < files.len() as u64) {
+        if dump::version(&settings.client().await?).await? >= schema::FIRST_WITH_TOTP_KEYS {
+            encrypt_totp_keys.await?;
+        }
         keep(settings, files.len()).await.map_err(|problem| {
             unavailable(format!("was not migrated, because it cannot be dumped first: {problem}"))
                 .hint("fix the cause, such as a full disk; the console retries automatically")

@@ -69,6 +69,8 @@ const REST: Duration = Duration::from_secs(60);
 /// Of the connections, for those who have shown nothing that is known.
 const OF_STRANGERS: usize = address::CONNECTIONS / 2;
 
+const LOCK_WORKSPACE: &str = "SELECT FROM workspace FOR UPDATE";
+
 const SWEEP: [&str; 5] = [
     "DELETE FROM sessions WHERE expires_at < now()",
     "DELETE FROM device_codes WHERE expires_at < now()",
@@ -138,9 +140,10 @@ impl Store {
         let connected = async {
             let address = Address::read(file).await?;
             let settings = address.settings()?;
-            kept::migrate(&settings, &self.migrations).await?;
-            let kept = self.state.borrow().clone().ok().filter(|(known, _)| *known == address);
-            kept.map_or_else(|| Ok((address, settings.pool()?)), Ok)
+            let known = self.state.borrow().clone().ok().filter(|(known, _)| *known == address);
+            let pool = known.map_or_else(|| address.settings()?.pool(), |(_, pool)| Ok(pool))?;
+            kept::migrate(&settings, &self.migrations, self.encrypt_totp_keys(&pool)).await?;
+            Ok((address, pool))
         };
         let state: Outcome<_> = connected.await;
         match (self.state(), &state) {
@@ -151,7 +154,7 @@ impl Store {
             _ => {}
         }
         drop(self.state.send_replace(state));
-        self.encrypt_totp_keys().await
+        self.encrypt_totp_keys(&self.pool()?).await
     }
 
     /// Deletes what has expired. Nothing depends on it: no call takes an expired row.
@@ -182,7 +185,7 @@ impl Store {
     /// read of them holds until it ends, on every replica.
     async fn begin_alone(&self) -> Outcome<Transaction> {
         let db = self.begin().await?;
-        db.run("SELECT FROM workspace FOR UPDATE", &[]).await?;
+        db.run(LOCK_WORKSPACE, &[]).await?;
         Ok(db)
     }
 }

@@ -1,20 +1,16 @@
 //! Records which incarnation of its project each grant and limited token belongs to, and revokes them when it ends.
 //!
-//! The table is no migration, because an earlier release would refuse the database after a rollback. Its prefix keeps
-//! it out of dumps. A grant without a record, as after an upgrade or a restore, belongs to the next project that is
-//! seen under its name.
+//! Dumps leave these records out. A grant without a record, as after an upgrade or a restore, belongs to the next
+//! project that is seen under its name.
 
 use bko_api_core::lifetime::{Incarnation, Inventory};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::transaction::Transaction;
 use crate::{Outcome, Store};
 
 /// Replicas take turns. Unlike a row lock, this writes nothing.
 const LOCK: &str = "SELECT FROM pg_advisory_xact_lock(1651208033)";
-const HAS_TABLE: &str = "SELECT FROM pg_tables WHERE schemaname = current_schema AND tablename = '_bko_lifetimes_v1'";
-const CREATE_TABLE: &str = "CREATE TABLE _bko_lifetimes_v1 (id uuid PRIMARY KEY, incarnation json NOT NULL)";
 
 const PERMITS: &str = "
   SELECT id, project, incarnation FROM (
@@ -42,8 +38,10 @@ impl Store {
     /// Revokes the grants and tokens of projects that have ended, and returns the names of those projects.
     pub async fn reconcile_projects(&self, inventory: &Inventory) -> Outcome<Vec<String>> {
         let db = self.begin().await?;
+        db.run(LOCK, &[]).await?;
+        let permits: Vec<Permit> = db.all(PERMITS, &[]).await?;
         let (mut ended, mut revoked, mut records) = (Vec::new(), Vec::new(), Vec::new());
-        for Permit { id, project, incarnation } in db.permits().await? {
+        for Permit { id, project, incarnation } in permits {
             if incarnation.as_ref().is_some_and(|known| inventory.has_ended(&project, known)) {
                 revoked.push(id);
                 ended.push(project);
@@ -58,16 +56,5 @@ impl Store {
         ended.sort();
         ended.dedup();
         db.commit(ended).await
-    }
-}
-
-impl Transaction {
-    async fn permits(&self) -> Outcome<Vec<Permit>> {
-        self.run(LOCK, &[]).await?;
-        // Loading a dump drops the table, also while a console runs.
-        if !self.run(HAS_TABLE, &[]).await? {
-            self.run(CREATE_TABLE, &[]).await?;
-        }
-        self.all(PERMITS, &[]).await
     }
 }

@@ -16,10 +16,14 @@ pub(crate) const NAME: &str = "bko_console";
 pub(crate) type File = (&'static str, &'static str);
 
 /// The version is their number. Each is one transaction, and only adds: the release before still serves while it runs.
-pub(crate) const FILES: [File; 2] = [
+pub(crate) const FILES: [File; 3] = [
     ("people", include_str!("migrations/0001_people.sql")),
     ("two_factor", include_str!("migrations/0002_two_factor.sql")),
+    ("lifetimes", include_str!("migrations/0003_lifetimes.sql")),
 ];
+
+/// The first version that stores the keys of authenticator apps.
+pub(crate) const FIRST_WITH_TOTP_KEYS: usize = 2;
 
 /// How long the lock of a console that was killed holds the others back.
 const LOCK: Duration = Duration::from_secs(10);
@@ -79,7 +83,7 @@ mod tests {
         };
         assert_eq!(
             migrations(&FILES).iter().map(facts).collect::<Vec<_>>(),
-            [(1, "aebfc1e53138ea93".to_owned()), (1, "d676382da4f64da0".to_owned())]
+            ["aebfc1e53138ea93", "d676382da4f64da0", "ccc6f0aca47b95cf"].map(|checksum| (1, checksum.to_owned()))
         );
     }
 }

@@ -6,12 +6,13 @@ use bko_api_core::problem::{Problem, Reason};
 use bko_api_core::rights::Caller;
 use bko_api_core::two_factor::{Code, RECOVERY_CODES, RecoveryCodes, TwoFactor, TwoFactorPolicy, recovery_code};
 use bko_api_core::valid::Secret;
+use deadpool_postgres::Pool;
 use serde::Deserialize;
 
 use crate::cipher::{self, Cipher};
 use crate::sessions::BROWSER;
 use crate::transaction::Transaction;
-use crate::{Hash, Login, Outcome, Session, Store, credentials};
+use crate::{Hash, LOCK_WORKSPACE, Login, Outcome, Session, Store, credentials};
 
 const STATE: &str = r#"
   SELECT totp_key IS NOT NULL AS enabled, totp_enabled_at AS "enabledAt",
@@ -103,15 +104,16 @@ impl Store {
 
     /// Encrypts the keys that an earlier release has stored, which a loaded dump can bring back at any time.
     ///
-    /// This is no numbered migration, because the dump that is kept before one would preserve the keys in plain text.
-    pub(crate) async fn encrypt_totp_keys(&self) -> Outcome<()> {
-        let db = self.begin().await?;
+    /// It takes the pool, because it also runs before a migration, when the store refuses all calls.
+    pub(crate) async fn encrypt_totp_keys(&self, pool: &Pool) -> Outcome<()> {
+        let db = Transaction::begin(pool, self.trouble.clone()).await?;
         let plain: Vec<StoredKey> = db.all(PLAIN_KEYS, &[&cipher::PREFIX]).await?;
         db.run(CANCEL_PLAIN_SETUPS, &[&cipher::PREFIX]).await?;
         db.commit(()).await?;
         for StoredKey { person, key } in plain {
             let encrypted = self.cipher.encrypt(&person, &Secret(key.clone()))?;
-            let db = self.begin_alone().await?;
+            let db = Transaction::begin(pool, self.trouble.clone()).await?;
+            db.run(LOCK_WORKSPACE, &[]).await?;
             db.run(REPLACE_KEY, &[&person, &key, &encrypted]).await?;
             db.commit(()).await?;
         }

@@ -31,7 +31,20 @@ async fn the_database_of_a_release_opens_whole(cluster: Arc<Cluster>) -> Result<
         let file = setup.write("sql", &recorded(release, "console.sql")?)?;
         setup.installation.postgres.sql_at(url, &format!("\\i {file}")).await?;
         opens_whole(&setup, release, 200).await.context(release)?;
+        if release == "ad4338a" {
+            is_migrated_with_a_way_back(&setup, release).await?;
+        }
     }
+    Ok(())
+}
+
+/// The table of lifetimes keeps its rows, and the dump for a rollback has no TOTP key in plain text.
+async fn is_migrated_with_a_way_back(setup: &Setup, release: &str) -> Result<()> {
+    let url = setup.database.as_deref().context("no database")?;
+    let sql = async |statement: &str| setup.installation.postgres.sql_at(url, statement).await;
+    assert_eq!(sql("SELECT count(*) FROM bko_console._bko_lifetimes_v1").await?, "3");
+    let kept = sql("SELECT convert_from(bytes, 'UTF8') FROM bko_console._bko_dumps WHERE version = 2").await?;
+    ensure!(kept.contains(LIN) && !kept.contains(recorded(release, "totp-key")?.trim()), "{kept}");
     Ok(())
 }
 

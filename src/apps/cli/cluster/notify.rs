@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_data_core::names;
-use bko_apps_notify::{Form, HeartbeatEntry, Ledger, NAME, Receiver, Receivers, Stored, test_annotation};
+use bko_apps_notify::{Form, Ledger, NAME, Receiver, Receivers, Stored, test_annotation};
 use bko_base::error::not_ready;
 use bko_base::table;
 use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, connect, report};
@@ -193,7 +193,8 @@ async fn add(args: &AddArgs, global: &Global) -> Done {
     let mut receiver = Receiver {
         form: match args {
             AddArgs { slack: true, .. } => Form::Slack,
-            AddArgs { webhook: true, .. } | AddArgs { heartbeat: true, .. } => Form::Webhook,
+            AddArgs { webhook: true, .. } => Form::Webhook,
+            AddArgs { heartbeat: true, .. } => Form::Heartbeat,
             _ => Form::Mail,
         },
         url: args.smtp.clone().unwrap_or_default(),
@@ -212,11 +213,7 @@ async fn add(args: &AddArgs, global: &Global) -> Done {
         receiver.password = bko_api_client::read_secret("mail password").await?;
     }
     let cluster = Cluster::open(global).await?;
-    let entry = if args.heartbeat {
-        serde_json::to_vec(&HeartbeatEntry { heartbeat: receiver })?
-    } else {
-        serde_json::to_vec(&receiver)?
-    };
+    let entry = serde_json::to_vec(&receiver)?;
     cluster.patch(json!({"data": {name: ByteString(entry)}})).await?;
     let saved = format!("saved the receiver {name}");
     if args.no_test {

@@ -40,5 +40,6 @@ async fn send(receiver: &Receiver, message: &Message, installation: &str, failur
         Form::Webhook => webhook::send(receiver, &message.id, message.generic(installation), failures).await,
         Form::Slack => webhook::send(receiver, &message.id, message.slack(installation), failures).await,
         Form::Mail => mail::send(receiver, message, installation).await,
+        Form::Heartbeat => Err(String::from("a heartbeat monitor takes no messages").into()),
     }
 }

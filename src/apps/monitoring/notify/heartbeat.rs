@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bko_runtime::http_client::read_bounded;
 use bko_runtime::s3::cause;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::ledger::{ATTEMPT, Ledger};
 use crate::receiver::Receiver;
@@ -12,14 +12,6 @@ use crate::sight::{Sight, Sights};
 use crate::webhook;
 
 pub(crate) const INTERVAL: Duration = Duration::from_secs(60);
-
-/// An entry of the receivers' Secret. Earlier releases cannot read it, so they post no messages to the monitor.
-#[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct HeartbeatEntry {
-    /// The monitor's URL and authorities.
-    pub heartbeat: Receiver,
-}
 
 /// Why no heartbeat may be sent. A fault counts before it has lasted, or a controller that keeps restarting would never
 /// withhold one.

@@ -38,9 +38,7 @@ mod usage;
 mod webhook;
 mod world;
 
-pub use heartbeat::HeartbeatEntry;
-pub use ledger::HeartbeatState;
-pub use ledger::{Ledger, Open, Progress, Tested};
+pub use ledger::{HeartbeatState, Ledger, Open, Progress, Tested};
 pub use message::{Message, State};
 pub use notifier::Notifier;
 pub use receiver::{Form, Receiver};

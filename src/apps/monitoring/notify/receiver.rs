@@ -15,6 +15,8 @@ pub enum Form {
     Slack,
     /// By SMTP.
     Mail,
+    /// It takes no messages, but a regular request, and raises the alarm when that stops.
+    Heartbeat,
 }
 
 /// One receiver. It has no `Debug`, because it holds secrets.
@@ -73,7 +75,7 @@ impl Receiver {
             bko_runtime::http_client::tls::config(self.ca_bundle.as_bytes()).map_err(|error| error.to_string())?;
         }
         match self.form {
-            Form::Webhook | Form::Slack => self.webhook().map(drop),
+            Form::Webhook | Form::Slack | Form::Heartbeat => self.webhook().map(drop),
             Form::Mail => self.server().and(self.mailboxes()).map(drop),
         }
     }

@@ -12,9 +12,8 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::Mutex;
 
-use crate::heartbeat::HeartbeatEntry;
 use crate::ledger::Ledger;
-use crate::receiver::Receiver;
+use crate::receiver::{Form, Receiver};
 use crate::settings::Settings;
 
 /// Of the Secret, the ConfigMap and the account that reads kubelets. They are in the controller's namespace.
@@ -48,14 +47,11 @@ impl Receivers {
 
 impl From<Secret> for Receivers {
     fn from(secret: Secret) -> Self {
-        // The parser's message could quote a secret.
-        let unread = |_| format!("the receiver's entry in the Secret {NAME} is not valid: add the receiver again");
         let (mut all, mut heartbeats) = (BTreeMap::new(), BTreeMap::new());
         for (name, text) in secret.data.into_iter().flatten() {
-            if let Ok(entry) = bko_base::json::from_slice::<HeartbeatEntry>(&text.0) {
-                heartbeats.insert(name, entry.heartbeat);
-            } else {
-                all.insert(name, bko_base::json::from_slice::<Receiver>(&text.0).map_err(unread));
+            match read_entry(&text.0) {
+                Ok(monitor) if monitor.form == Form::Heartbeat => drop(heartbeats.insert(name, monitor)),
+                receiver => drop(all.insert(name, receiver)),
             }
         }
         let annotations = secret.metadata.annotations.into_iter().flatten();
@@ -65,6 +61,18 @@ impl From<Secret> for Receivers {
             tests: annotations.filter_map(|(key, value)| Some((key.strip_prefix(TEST)?.to_owned(), value))).collect(),
         }
     }
+}
+
+/// Reads an entry of the Secret. 0.3.0 stored a heartbeat monitor as a webhook inside `{"heartbeat": …}`.
+fn read_entry(text: &[u8]) -> Result<Receiver, String> {
+    #[derive(Deserialize)]
+    struct Nested {
+        heartbeat: Receiver,
+    }
+    let migrated = |nested: Nested| Receiver { form: Form::Heartbeat, ..nested.heartbeat };
+    let entry = bko_base::json::from_slice(text).or_else(|_| bko_base::json::from_slice(text).map(migrated));
+    // The parser's message could quote a secret.
+    entry.map_err(|_| format!("the receiver's entry in the Secret {NAME} is not valid: add the receiver again"))
 }
 
 /// What the ConfigMap holds.
@@ -158,5 +166,26 @@ async fn update<T>(maps: &Collection, change: impl Fn(&mut Ledger) -> T) -> Resu
             Err(Error::Overtaken) => {}
             Err(error) => return Err(error.into()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::ByteString;
+
+    use super::*;
+
+    #[test]
+    fn a_heartbeat_monitor_of_either_release_is_no_receiver_of_messages() {
+        let entries = [
+            ("chat", json!({"form": "webhook", "url": "https://chat.example.org"})),
+            ("new", json!({"form": "heartbeat", "url": "https://new.example.org"})),
+            ("old", json!({"heartbeat": {"form": "webhook", "url": "https://old.example.org", "caBundle": ""}})),
+        ];
+        let data = entries.map(|(name, entry)| (name.to_owned(), ByteString(entry.to_string().into_bytes())));
+        let receivers = Receivers::from(Secret { data: Some(data.into()), ..Secret::default() });
+        assert_eq!(Vec::from_iter(receivers.all.keys()), ["chat"]);
+        let monitors = Vec::from_iter(receivers.heartbeats.values().map(Receiver::shown));
+        assert_eq!(monitors, ["new.example.org", "old.example.org"]);
     }
 }

@@ -15,5 +15,5 @@ fn main() -> ExitCode {
     if cfg!(target_feature = "crt-static") {
         name_service::use_built_in_sources();
     }
-    commands::run_as(&PLATFORM, env!("BKO_VERSION_LINE"), std::env::args_os())
+    commands::run(&PLATFORM, env!("BKO_VERSION_LINE"), std::env::args_os())
 }

@@ -82,7 +82,7 @@ async fn route(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, R
     let service = ROUTE_SERVICE;
     let path = format!("/api/v1/namespaces/{namespace}/services/{service}/proxy/healthz");
     let hint = format!("check `bko-install cluster status` and `kubectl -n {namespace} get endpointslices,pods`");
-    Ok(vec![match cluster.ask_through(&path).await {
+    Ok(vec![match cluster.ask_proxy(&path).await.map_err(|error| error.to_string()) {
         Ok(_) => check::ROUTE.ok("the routing API is responding"),
         Err(why) if why.contains("cannot get resource \"services/proxy\"") => {
             check::ROUTE.unseen(&format!("get services/proxy \"{service}\" in namespace \"{namespace}\""))

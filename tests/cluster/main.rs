@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     if std::env::var_os("BKO_TOY").is_some() {
-        return bko_engine::commands::run(&farm::toy::PLATFORM, std::env::args_os());
+        return bko_engine::commands::run(&farm::toy::PLATFORM, bko_base::VERSION, std::env::args_os());
     }
     let groups =
         [("api", api::tests()), ("apps", apps::tests()), ("delivery", delivery::tests()), ("farm", farm::tests())];

@@ -256,9 +256,9 @@ fn secrets_of_the_user_are_mounted_and_asked_for_before_the_first_write() {
     assert_eq!(secret_at(settings(&rendered)["oidc"]["clientSecretFile"].as_str().unwrap()), "client");
     assert_eq!(secret_at(flag("--database-url-file=")), "managed");
     assert_eq!(secret_at(flag("--key-file=")), "bko-console-key");
-    let gaps = secrets::gaps(&rendered, &Default::default(), jiff::Timestamp::UNIX_EPOCH);
+    let gaps = secrets::faults(&rendered, &Default::default(), jiff::Timestamp::UNIX_EPOCH);
     for command in ["client --from-literal=secret=\"CLIENT_SECRET\"", "managed --from-literal=url=\"postgres://USER"] {
-        assert!(gaps.iter().any(|gap| gap.fatal && gap.message.contains(command)), "{command}");
+        assert!(gaps.iter().any(|gap| gap.fatal && gap.hint.contains(command)), "{command}");
     }
 }
 

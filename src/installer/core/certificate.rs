@@ -28,8 +28,7 @@ use crate::object::Runlevel;
 pub use decide::{Authority, Decision, Reason, decide_authority, decide_leaf};
 pub use declare::{CertificateError, DeclarationFault, parse};
 pub use live::{KeyState, Layout, LiveCertificate, Malformed};
-pub use provided::{Gap, misplaced, provided};
-pub(crate) use provided::{SecretFault, layout_faults, leaf_faults};
+pub use provided::{SecretFault, misplaced, provided};
 pub use secret::{LiveSecret, ReadSecret, SecretData, secret_object};
 
 /// Who makes the certificates.

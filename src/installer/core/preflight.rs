@@ -98,26 +98,25 @@ impl Check {
 
     /// It holds.
     pub fn ok(self, message: impl Into<String>) -> Finding {
-        Finding { check: self, verdict: CheckStatus::Ok, message: message.into(), hint: None }
+        Finding { check: self, verdict: CheckStatus::Ok, message: message.into(), hint: None, missing_permission: None }
     }
 
     /// Something will not work, or could not be looked at.
     pub fn warn(self, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-        Finding { check: self, verdict: CheckStatus::Warn, message: message.into(), hint: Some(hint.into()) }
+        Finding { verdict: CheckStatus::Warn, hint: Some(hint.into()), ..self.ok(message) }
     }
 
     /// An installation would not work.
     pub fn fail(self, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-        Finding { check: self, verdict: CheckStatus::Fail, message: message.into(), hint: Some(hint.into()) }
+        Finding { verdict: CheckStatus::Fail, hint: Some(hint.into()), ..self.ok(message) }
     }
 
     /// The check lacks permission to read its input.
     pub fn unseen(self, what: &str) -> Finding {
-        self.warn(
-            format!("{UNSEEN}{what}"),
-            "the rules of `bko-install cluster check --print-rbac` allow this check; the installation itself \
-                 does not need the permission",
-        )
+        let hint = "the rules of `bko-install cluster check --print-rbac` allow this check; the installation itself \
+                    does not need the permission";
+        let finding = self.warn(format!("not checked: you may not {what}"), hint);
+        Finding { missing_permission: Some(what.to_owned()), ..finding }
     }
 }
 
@@ -130,18 +129,10 @@ pub struct Finding {
     pub verdict: CheckStatus,
     /// What was found, on one line or more.
     pub message: String,
-    /// How to mend it; never with verdict `ok`.
+    /// How to fix it; never with verdict `ok`.
     pub hint: Option<String>,
-}
-
-/// What precedes the missing permission in a message of [`Check::unseen`].
-const UNSEEN: &str = "not checked: you may not ";
-
-impl Finding {
-    /// The permission that was passed to [`Check::unseen`]. This released struct has no field for it.
-    pub fn missing_permission(&self) -> Option<&str> {
-        self.message.strip_prefix(UNSEEN)
-    }
+    /// What the user may not do, if that kept the check from running.
+    pub missing_permission: Option<String>,
 }
 
 impl Serialize for Finding {
@@ -222,11 +213,5 @@ mod tests {
             (&json["findings"][0]["check"], &json["findings"][0]["verdict"]),
             (&"storage-class".into(), &"fail".into())
         );
-    }
-
-    #[test]
-    fn a_missing_permission_is_read_back() {
-        assert_eq!(Check::NODES.unseen("list nodes").missing_permission(), Some("list nodes"));
-        assert_eq!(Check::NODES.warn("none is ready", "wait").missing_permission(), None);
     }
 }

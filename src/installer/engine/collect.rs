@@ -161,7 +161,7 @@ impl<'a> Asker<'a> {
         Ok(match self.get("/version").await? {
             ApiAnswer::Yes(version) => {
                 let families: Vec<_> = self.cluster.families().iter().filter(|it| it.is_on(self.rendered)).collect();
-                facilities::version_for(&version, &families)
+                facilities::version(&version, &families)
             }
             ApiAnswer::No { message, .. } => {
                 Check::SERVER_VERSION.warn(format!("not known: {message}"), "check this manually")
@@ -202,7 +202,7 @@ impl<'a> Asker<'a> {
             let path = format!("/api/v1/nodes/{}/proxy/configz", node["name"].as_str().unwrap_or_default());
             let config = async {
                 let _permit = self.permits.acquire().await;
-                let answer: Value = serde_json::from_str(&self.cluster.ask_through(&path).await.ok()?).ok()?;
+                let answer: Value = serde_json::from_str(&self.cluster.ask_proxy(&path).await.ok()?).ok()?;
                 answer.get("kubeletconfig").cloned()
             };
             let config = tokio::time::timeout(KUBELETS, config).await.ok().flatten();

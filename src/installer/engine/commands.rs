@@ -69,13 +69,9 @@ impl Run for Verb {
     }
 }
 
-/// Runs a command line, program name first, to its exit code. `--help` and wrong usage end the process.
-pub fn run(platform: &'static Platform, words: impl IntoIterator<Item = OsString>) -> ExitCode {
-    run_as(platform, VERSION, words)
-}
-
-/// Like [`run`], with the text that `--version` prints after the name.
-pub fn run_as(
+/// Runs a command line, program name first, to its exit code. `--help` and wrong usage end the process. `--version`
+/// prints `version` after the name.
+pub fn run(
     platform: &'static Platform,
     version: &'static str,
     words: impl IntoIterator<Item = OsString>,

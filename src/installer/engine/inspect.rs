@@ -28,7 +28,7 @@ use crate::cli::platform::Platform;
 use crate::cluster::Cluster;
 use crate::cluster::exported::{self, Exported};
 use crate::cluster::observe::Policies;
-use crate::cluster::record::{self, Ends};
+use crate::cluster::record;
 use crate::cluster::stored_profile::{self, StoredProfile};
 pub use view::Inspection;
 use view::{Revision, Unchecked};
@@ -49,7 +49,6 @@ pub struct Request<'a> {
 /// What shall be there.
 struct Installed {
     record: Record,
-    ends: Ends,
     is_exported: bool,
     /// Absent if the profile was a file of which the cluster has no copy, or this version refuses a value.
     rendered: Option<Rendered>,
@@ -62,7 +61,7 @@ struct Installed {
 /// [`Code::Refused`] when neither a record nor an export says what is installed. Otherwise when the record cannot be
 /// read, or the API server does not answer.
 pub async fn inspect(cluster: &Cluster, request: Request<'_>) -> Result<Inspection, Failure> {
-    let Installed { record, ends, is_exported, rendered, objects } = installed(cluster, request).await?;
+    let Installed { record, is_exported, rendered, objects } = installed(cluster, request).await?;
     let policies = policies(request.platform)?;
     let (seen, around, (findings, mut unchecked)) = tokio::try_join!(
         components::look(cluster, &objects, &policies),
@@ -88,7 +87,7 @@ pub async fn inspect(cluster: &Cluster, request: Request<'_>) -> Result<Inspecti
         compared: seen.iter().filter(|seen| seen.live.is_some()).count(),
         drift: drift.collect(),
         revisions: record.history.iter().rev().map(Revision::from).collect(),
-        certificates: certificates::of(rendered.as_ref(), &ends, &seen, request.now),
+        certificates: certificates::of(rendered.as_ref(), &record.certificate_ends, &seen, request.now),
         leaders: around.leaders,
         nodes: around.nodes,
         volumes: around.volumes,
@@ -102,13 +101,13 @@ pub async fn inspect(cluster: &Cluster, request: Request<'_>) -> Result<Inspecti
 
 async fn installed(cluster: &Cluster, request: Request<'_>) -> Result<Installed, Failure> {
     let namespace = request.namespace;
-    let (record, ends, is_exported) = match record::load_with_ends(cluster, namespace).await.map_err(unread)? {
-        Some((record, ends)) => match exported::newer_recipe(cluster, namespace).await.map_err(unread)? {
-            Some(recipe) => (recipe.into_record(), Ends::new(), true),
-            None => (record, ends, false),
+    let (record, is_exported) = match record::load(cluster, namespace).await.map_err(unread)? {
+        Some(record) => match exported::newer_recipe(cluster, namespace).await.map_err(unread)? {
+            Some(recipe) => (recipe.into_record(), true),
+            None => (record, false),
         },
         None => match exported::find(cluster, namespace).await.map_err(unread)? {
-            Some(Exported::From(recipe)) => (recipe.into_record(), Ends::new(), true),
+            Some(Exported::From(recipe)) => (recipe.into_record(), true),
             _ => {
                 let error = anyhow!("namespace \"{namespace}\" has no record of an installation or of an export");
                 let hint = "run `bko-install cluster init`, or apply the export again";
@@ -128,7 +127,7 @@ async fn installed(cluster: &Cluster, request: Request<'_>) -> Result<Installed,
     let all = rendered.iter().flat_map(|rendered| &rendered.objects);
     objects.extend(all.filter(|object| !recorded.contains(&object.component)).cloned());
     objects.iter_mut().for_each(|object| plan::drop_placeholders(&mut object.body));
-    Ok(Installed { record, ends, is_exported, rendered, objects })
+    Ok(Installed { record, is_exported, rendered, objects })
 }
 
 /// Leaves out the cause of a malformed record, which may quote a value.

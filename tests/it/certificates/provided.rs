@@ -1,24 +1,20 @@
 //! Certificates that somebody else makes: what is told of them.
 
-use bko_core::certificate::{Gap, Layout, misplaced, provided};
+use bko_core::certificate::{Layout, SecretFault, misplaced, provided};
 use bko_farm_core::bundle::bundle;
 
 use super::*;
 
-fn gaps(change: impl FnOnce(&mut SecretData), at: Timestamp) -> Vec<Gap> {
+fn gaps(change: impl FnOnce(&mut SecretData), at: Timestamp) -> Vec<SecretFault> {
     let (specs, outcomes) = fresh(&["a.example"]);
     let mut live = written(&outcomes);
     change(&mut live.get_mut(&key_of(spec(&specs, "daemon"))).unwrap().data);
     provided(&specs, &live, Layout::Pem, at)
 }
 
-fn told(gaps: &[Gap]) -> Vec<(bool, &str)> {
-    gaps.iter()
-        .map(|gap| {
-            let (_, rest) = gap.message.split_once("\": ").unwrap();
-            (gap.fatal, rest.split_once("; create it with:\n").unwrap().0)
-        })
-        .collect()
+fn told(gaps: &[SecretFault]) -> Vec<(bool, &str)> {
+    assert!(gaps.iter().all(|gap| gap.hint.starts_with("create it with:\n")), "{gaps:?}");
+    gaps.iter().map(|gap| (gap.fatal, gap.why.as_str())).collect()
 }
 
 #[test]
@@ -34,7 +30,7 @@ fn what_is_as_wanted_is_not_spoken_of_and_the_authority_is_nobody_s_business() {
 fn what_cannot_work_is_fatal_and_what_will_end_is_told() {
     let (_, other) = fresh(&["a.example"]);
     let other = data(&other, "daemon").clone();
-    let cases: [(&str, bool, Vec<Gap>); 6] = [
+    let cases: [(&str, bool, Vec<SecretFault>); 6] = [
         ("key \"cert.pem\" is missing", true, gaps(|data| drop(data.remove("cert.pem")), now())),
         ("key \"key.pem\" is missing", true, gaps(|data| drop(data.remove("key.pem")), now())),
         (
@@ -75,12 +71,12 @@ fn keys_of_cert_manager_are_wanted_where_that_is_said_and_never_overlooked() {
     let gaps = provided(&specs, &pem, Layout::Tls, now());
     let why = "has keys in the usual form (certs.layout=pem); expected \"ca.crt\", \"tls.crt\" and \"tls.key\"";
     assert!(!gaps.is_empty() && told(&gaps).iter().all(|(_, said)| *said == why), "{gaps:?}");
-    assert!(gaps.iter().all(|gap| gap.message.contains("--from-file=tls.crt")), "{gaps:?}");
+    assert!(gaps.iter().all(|gap| gap.hint.contains("--from-file=tls.crt")), "{gaps:?}");
     // An installation that makes its own would start daemons that find none of their keys.
     assert_eq!(misplaced(&specs, &pem), []);
     let gaps = misplaced(&specs, &tls);
     assert!(!gaps.is_empty() && gaps.iter().all(|gap| gap.fatal), "{gaps:?}");
-    assert!(gaps[0].message.contains("--set certs.layout=tls"), "{gaps:?}");
+    assert!(gaps[0].hint.contains("--set certs.layout=tls"), "{gaps:?}");
 }
 
 /// The commands are those that a shell takes: up to the signature, which is another's to give.
@@ -93,7 +89,7 @@ fn a_gap_comes_with_commands_that_make_what_is_wanted() {
     assert_eq!(told(&gaps), [(false, "it does not cover *.b.example")]);
     assert_eq!(gaps[0].secret, "buildkit-builds/buildkit-daemon-certs");
     let dir = tempfile::tempdir().unwrap();
-    let request = gaps[0].message.lines().find(|line| line.contains("openssl req")).unwrap();
+    let request = gaps[0].hint.lines().find(|line| line.contains("openssl req")).unwrap();
     let made = Command::new("sh").args(["-c", request]).current_dir(dir.path()).output().unwrap();
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
@@ -124,6 +120,6 @@ fn a_secret_that_is_missing_is_fatal_unless_it_is_optional() {
         [(true, "buildkit-builds/buildkit-client-certs"), (true, "buildkit-builds/buildkit-daemon-certs")]
     );
     assert!(
-        gaps[0].message.contains("kubectl --namespace buildkit-builds create secret generic buildkit-client-certs")
+        gaps[0].hint.contains("kubectl --namespace buildkit-builds create secret generic buildkit-client-certs")
     );
 }

@@ -43,7 +43,7 @@ fn every_page_and_the_command_itself_name_the_same_tested_k3s() {
     }
     Host::new().prepare(&["--dry-run"], 0, &guide[1]);
     let minor = guide[1].split_once("INSTALL_K3S_CHANNEL=v1.").unwrap().1.split(' ').next().unwrap();
-    let finding = facilities::version(&json!({"major": "1", "minor": minor, "gitVersion": "tested"}));
+    let finding = facilities::version(&json!({"major": "1", "minor": minor, "gitVersion": "tested"}), &[]);
     assert_eq!(finding.message, "tested");
 }
 

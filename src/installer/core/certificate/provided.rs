@@ -7,57 +7,34 @@ use super::issue::LiveSecrets;
 use super::live::{Layout, LiveCertificate};
 use super::{CertificateSpec, Role, Usage};
 
-/// Something that is wrong with a Secret that is not ours.
+/// Something that is wrong with a Secret that the user provides.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct SecretFault {
     /// `namespace/name` of the Secret.
     pub secret: String,
-    /// The fault, and the command that fixes it.
-    pub message: String,
-    /// Whether the fault makes the certificate unusable.
+    /// What is wrong with it.
+    pub why: String,
+    /// The command that fixes it.
+    pub hint: String,
+    /// Whether the fault makes the Secret unusable.
     pub fatal: bool,
 }
 
-/// A [`Gap`] whose hint is still apart from its message.
-pub(crate) struct SecretFault {
-    /// `namespace/name` of the Secret.
-    pub(crate) secret: String,
-    pub(crate) why: String,
-    pub(crate) hint: String,
-    pub(crate) fatal: bool,
-}
-
 impl SecretFault {
-    pub(crate) fn message(&self) -> String {
+    /// The Secret and its fault, without the hint.
+    pub fn message(&self) -> String {
         format!("Secret \"{}\": {}", self.secret, self.why)
-    }
-
-    pub(crate) fn into_gap(self) -> Gap {
-        Gap { message: format!("{}; {}", self.message(), self.hint), secret: self.secret, fatal: self.fatal }
     }
 }
 
 /// All faults, in the order of the declarations. The authority is not checked: its owner keeps it.
-pub fn provided(specs: &[CertificateSpec], live: &LiveSecrets, layout: Layout, now: Timestamp) -> Vec<Gap> {
-    leaf_faults(specs, live, layout, now).into_iter().map(SecretFault::into_gap).collect()
-}
-
-pub(crate) fn leaf_faults(
-    specs: &[CertificateSpec],
-    live: &LiveSecrets,
-    layout: Layout,
-    now: Timestamp,
-) -> Vec<SecretFault> {
+pub fn provided(specs: &[CertificateSpec], live: &LiveSecrets, layout: Layout, now: Timestamp) -> Vec<SecretFault> {
     specs.iter().filter(|spec| !spec.is_authority()).flat_map(|spec| gaps(spec, live, layout, now)).collect()
 }
 
 /// Finds Secrets that another tool made although the installation makes its own certificates. Pods
 /// would not find their keys, which have other names.
-pub fn misplaced(specs: &[CertificateSpec], live: &LiveSecrets) -> Vec<Gap> {
-    layout_faults(specs, live).into_iter().map(SecretFault::into_gap).collect()
-}
-
-pub(crate) fn layout_faults(specs: &[CertificateSpec], live: &LiveSecrets) -> Vec<SecretFault> {
+pub fn misplaced(specs: &[CertificateSpec], live: &LiveSecrets) -> Vec<SecretFault> {
     let leaves = specs.iter().filter(|spec| !spec.is_authority());
     let other = |spec: &&CertificateSpec| {
         let secret = live.get(&(spec.namespace.clone(), spec.secret.clone()));

@@ -81,18 +81,9 @@ fn name_by_content(job: &mut Object) {
     Arc::make_mut(&mut job.body)["metadata"]["name"] = job.id.name.as_str().into();
 }
 
-/// The files of an export.
-pub fn files(rendered: &Rendered, format: &Format) -> Vec<File> {
-    files_over(rendered, format, |_| None)
-}
-
-/// The files of an export that replaces another. `earlier` reads a file of that one.
-pub(crate) fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -> Option<String>) -> Vec<File> {
-    files_naming(rendered, format, earlier, &[])
-}
-
-/// The files of an export, with a note that names the values which could not be read from a cluster.
-pub fn files_naming(
+/// The files of an export. `earlier` reads a file of the export that this one replaces, and `not_derived` are the values
+/// that could not be read from a cluster.
+pub fn files(
     rendered: &Rendered,
     format: &Format,
     earlier: impl Fn(&str) -> Option<String>,

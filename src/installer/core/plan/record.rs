@@ -38,6 +38,10 @@ pub struct Record {
     /// Runs that wrote, the latest last.
     #[serde(default)]
     pub history: Vec<Revision>,
+    /// When each certificate expires, by the `NAMESPACE/NAME` of its Secret, for readers that may see no Secret. Only a
+    /// run that has succeeded records them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub certificate_ends: BTreeMap<String, Timestamp>,
 }
 
 /// What a run was asked for, and how far it came.
@@ -154,7 +158,7 @@ impl Record {
             objects: Vec::new(),
         });
         history.drain(..history.len().saturating_sub(HISTORY));
-        Self { format: FORMAT, run, inventory: inventory(plan, installed), history }
+        Self { format: FORMAT, run, inventory: inventory(plan, installed), history, certificate_ends: BTreeMap::new() }
     }
 
     /// Notes the UID of an applied object.
@@ -302,7 +306,7 @@ mod tests {
             counts: Counts::default(),
             objects: Vec::new(),
         });
-        let record = Record { format: FORMAT, run: run(VERSION), inventory: Vec::new(), history: history.collect() };
+        let record = Record { format: FORMAT, run: run(VERSION), inventory: Vec::new(), history: history.collect(), certificate_ends: BTreeMap::new() };
         let refused = Vec::from_iter(record.history.iter().map(|revision| record.is_too_old_for_rollback(revision)));
         assert_eq!(refused, [true, false, true, true, false, false]);
     }

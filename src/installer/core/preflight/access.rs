@@ -161,34 +161,9 @@ fn lines(lacking: &BTreeSet<&Permission>) -> Vec<String> {
     by_resource.into_iter().map(line).collect()
 }
 
-/// The findings about permissions. `user` lacks `lacking`, which is needed for `purposes`.
-pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, user: &str, purposes: &[Purpose]) -> Vec<Finding> {
-    findings(needs, lacking, user, read_legacy_username(user), purposes)
-}
-
-/// The name in `user "NAME"`, which is how callers of the released [`judge`] pass it.
-fn read_legacy_username(user: &str) -> Option<&str> {
-    user.strip_prefix("user \"")?.strip_suffix('"')
-}
-
 /// The findings about the permissions of the user whom the API server calls `username`, if it says so.
-pub fn judge_user(
-    needs: &Needs,
-    lacking: &BTreeSet<Permission>,
-    username: Option<&str>,
-    purposes: &[Purpose],
-) -> Vec<Finding> {
+pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, username: Option<&str>, purposes: &[Purpose]) -> Vec<Finding> {
     let user = username.map_or_else(|| "the user of this kubeconfig".to_owned(), |name| format!("user \"{name}\""));
-    findings(needs, lacking, &user, username, purposes)
-}
-
-fn findings(
-    needs: &Needs,
-    lacking: &BTreeSet<Permission>,
-    user: &str,
-    username: Option<&str>,
-    purposes: &[Purpose],
-) -> Vec<Finding> {
     let missing = |wanted: &BTreeSet<Permission>| {
         let missing: BTreeSet<Permission> = wanted.intersection(lacking).cloned().collect();
         missing
@@ -269,13 +244,13 @@ mod tests {
                 .into(),
             ..Needs::default()
         };
-        let findings = judge(&needs, &needs.install.clone(), "user \"x\"", &[Purpose::Init]);
+        let findings = judge(&needs, &needs.install.clone(), Some("x"), &[Purpose::Init]);
         assert_eq!(
             findings[0].message,
             "user \"x\" may not create, patch deployments.apps \"a\", \"b\" in namespace \"farm\""
         );
         assert_eq!(
-            judge(&needs, &BTreeSet::new(), "user \"x\"", &[Purpose::Init])[0].verdict,
+            judge(&needs, &BTreeSet::new(), Some("x"), &[Purpose::Init])[0].verdict,
             super::super::CheckStatus::Ok
         );
     }
@@ -285,10 +260,10 @@ mod tests {
         let needs = Needs { grants: [permission("get", None)].into(), ..Needs::default() };
         let without = needs.grants.clone();
         assert!(
-            judge(&needs, &without, "x", &[]).iter().all(|finding| finding.verdict != super::super::CheckStatus::Fail)
+            judge(&needs, &without, Some("x"), &[]).iter().all(|finding| finding.verdict != super::super::CheckStatus::Fail)
         );
         let mut with = without;
         with.extend(escalation(Some("farm")));
-        assert_eq!(judge(&needs, &with, "x", &[])[0].verdict, super::super::CheckStatus::Fail);
+        assert_eq!(judge(&needs, &with, Some("x"), &[])[0].verdict, super::super::CheckStatus::Fail);
     }
 }

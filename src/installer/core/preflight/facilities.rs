@@ -17,13 +17,8 @@ const OLDEST: u32 = 29;
 const USUAL: u32 = 34;
 const NEWEST: u32 = 36;
 
-/// Findings about the answer of `/version`.
-pub fn version(answer: &Value) -> Finding {
-    version_for(answer, &[])
-}
-
-/// The same, for an installation of these families.
-pub fn version_for(answer: &Value, families: &[&Family]) -> Finding {
+/// Judges the answer of `/version` for an installation of these families.
+pub fn version(answer: &Value, families: &[&Family]) -> Finding {
     let number = |field: &str| {
         let text = answer[field].as_str().unwrap_or_default();
         // Some clouds write "29+".
@@ -188,13 +183,13 @@ mod tests {
             ("2", "0", CheckStatus::Warn),
             ("", "", CheckStatus::Warn),
         ] {
-            assert_eq!(version(&json!({"major": major, "minor": minor})).verdict, verdict, "{major}.{minor}");
+            assert_eq!(version(&json!({"major": major, "minor": minor}), &[]).verdict, verdict, "{major}.{minor}");
         }
     }
 
     #[test]
     fn only_the_versions_that_are_tested_are_called_so() {
-        let said = |minor| version(&json!({"major": "1", "minor": minor, "gitVersion": "v"})).message;
+        let said = |minor| version(&json!({"major": "1", "minor": minor, "gitVersion": "v"}), &[]).message;
         assert_eq!((said("34"), said("36")), ("v".to_owned(), "v".to_owned()));
         assert_eq!(said("29"), "v; supported, but tested only with 1.34 and 1.36");
         assert_eq!(said("37"), "the API server is v; this is tested with 1.34 and 1.36");
@@ -203,7 +198,7 @@ mod tests {
     #[test]
     fn a_family_may_need_a_later_version() {
         let family = Family { kubernetes: Some((30, "hooks")), ..Family::new("late", "example.com", &[]) };
-        let at = |minor| version_for(&json!({"major": "1", "minor": minor, "gitVersion": "v"}), &[&family]);
+        let at = |minor| version(&json!({"major": "1", "minor": minor, "gitVersion": "v"}), &[&family]);
         assert_eq!((at("29+").verdict, at("30").verdict), (CheckStatus::Fail, CheckStatus::Ok));
         assert_eq!(at("29").message, "the API server is v; the family late needs 1.30 or later, for hooks");
     }

@@ -1,23 +1,19 @@
 //! Secrets that somebody else has to make: what is missing or wrong, and the
-//! command that mends it. Pure.
+//! command that fixes it. Pure.
 
 use jiff::Timestamp;
 
 use super::{Check, Finding};
 use crate::certificate::issue::LiveSecrets;
-use crate::certificate::{Gap, Mode, SecretFault, layout_faults, leaf_faults};
+use crate::certificate::{Mode, SecretFault, misplaced, provided};
 use crate::manifest::{GeneratedSecret, Rendered};
 
 /// Everything that is wrong, tokens first.
-pub fn gaps(rendered: &Rendered, live: &LiveSecrets, now: Timestamp) -> Vec<Gap> {
-    faults(rendered, live, now).into_iter().map(SecretFault::into_gap).collect()
-}
-
-fn faults(rendered: &Rendered, live: &LiveSecrets, now: Timestamp) -> Vec<SecretFault> {
+pub fn faults(rendered: &Rendered, live: &LiveSecrets, now: Timestamp) -> Vec<SecretFault> {
     let mut gaps: Vec<_> = rendered.expected.iter().filter_map(|value| value_gap(value, live)).collect();
     match rendered.mode {
-        Mode::Provided => gaps.extend(leaf_faults(&rendered.certificates, live, rendered.layout, now)),
-        Mode::Own => gaps.extend(layout_faults(&rendered.certificates, live)),
+        Mode::Provided => gaps.extend(provided(&rendered.certificates, live, rendered.layout, now)),
+        Mode::Own => gaps.extend(misplaced(&rendered.certificates, live)),
         Mode::CertManager => {}
     }
     gaps
@@ -33,26 +29,11 @@ pub fn places(rendered: &Rendered) -> Vec<(String, String)> {
 
 /// A finding for each fault of the Secrets, or one that says that there is none.
 pub fn check(rendered: &Rendered, live: &LiveSecrets, now: Timestamp) -> Vec<Finding> {
-    let faults = faults(rendered, live, now);
-    or_all_present(rendered, faults.iter().map(|fault| finding(&fault.message(), &fault.hint, fault.fatal)).collect())
-}
-
-/// Gaps as findings; one that says so when there is none.
-pub fn findings(rendered: &Rendered, gaps: &[Gap]) -> Vec<Finding> {
-    or_all_present(rendered, gaps.iter().map(read_legacy_gap).collect())
-}
-
-/// Separates message and hint for callers of the released [`findings`].
-fn read_legacy_gap(gap: &Gap) -> Finding {
-    let (message, hint) = gap.message.split_once("; ").unwrap_or((&gap.message, ""));
-    finding(message, hint, gap.fatal)
-}
-
-fn finding(message: &str, hint: &str, fatal: bool) -> Finding {
-    if fatal { Check::SECRETS.fail(message, hint) } else { Check::SECRETS.warn(message, hint) }
-}
-
-fn or_all_present(rendered: &Rendered, mut findings: Vec<Finding>) -> Vec<Finding> {
+    let finding = |fault: SecretFault| {
+        let message = fault.message();
+        if fault.fatal { Check::SECRETS.fail(message, fault.hint) } else { Check::SECRETS.warn(message, fault.hint) }
+    };
+    let mut findings = Vec::from_iter(faults(rendered, live, now).into_iter().map(finding));
     let count = places(rendered).len();
     if findings.is_empty() && count > 0 {
         findings.push(Check::SECRETS.ok(format!("the {count} Secrets that you must create exist")));

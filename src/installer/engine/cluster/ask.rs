@@ -62,11 +62,6 @@ impl Cluster {
         self.question(&format!("delete {path}"), request).await
     }
 
-    /// What somebody behind the API server answers, once; `Err` in its words.
-    pub async fn ask_through(&self, path: &str) -> Result<String, String> {
-        self.ask_proxy(path).await.map_err(|error| error.message)
-    }
-
     /// Reads a path of a Service, pod or node through the API server's proxy, in one attempt.
     pub async fn ask_proxy(&self, path: &str) -> Result<String, ProxyError> {
         let unanswered = |message: String| ProxyError { code: None, message };

@@ -45,13 +45,7 @@ struct Written {
     /// Names of the inventory's parts, in order.
     #[serde(default, rename = "inventoryParts")]
     parts: Vec<String>,
-    /// For readers that may see no Secret. Only a run that has succeeded says it, and earlier versions ignore it.
-    #[serde(default, rename = "certificateEnds", skip_serializing_if = "Ends::is_empty")]
-    ends: Ends,
 }
-
-/// When the certificates that a run has left end, by the `NAMESPACE/NAME` of their Secrets.
-pub(crate) type Ends = BTreeMap<String, Timestamp>;
 
 /// Why the record cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -129,19 +123,14 @@ impl RecordError {
 /// # Errors
 /// When it cannot be read or understood.
 pub async fn load(cluster: &Cluster, namespace: &str) -> Result<Option<Record>, RecordError> {
-    Ok(load_with_ends(cluster, namespace).await?.map(|(record, _)| record))
-}
-
-/// The same, with what it says of certificates.
-pub(crate) async fn load_with_ends(cluster: &Cluster, namespace: &str) -> Result<Option<(Record, Ends)>, RecordError> {
     let live = cluster.get(&id(namespace)).await;
     match live.map_err(|source| RecordError::Request { what: "read", source })? {
         Some(live) => {
-            let Written { mut record, parts, ends } = parse(namespace, &live)?;
+            let Written { mut record, parts } = parse(namespace, &live)?;
             if !parts.is_empty() {
                 record.inventory = parts::load(cluster, namespace, &parts).await?;
             }
-            Ok(Some((record, ends)))
+            Ok(Some(record))
         }
         None => Ok(None),
     }
@@ -189,6 +178,16 @@ pub async fn locate(cluster: &Cluster, namespace: &str) -> Result<Option<String>
     }
 }
 
+/// When the certificates in these objects expire, by the `NAMESPACE/NAME` of their Secrets.
+pub(crate) fn certificate_ends(objects: &[Object]) -> BTreeMap<String, Timestamp> {
+    let end = |object: &Object| {
+        let data = LiveSecret::from_manifest(&object.body).ok()?.data;
+        let certificate = LiveCertificate::read_leaf(&data).or_else(|_| LiveCertificate::read_authority(&data)).ok()?;
+        Some((format!("{}/{}", object.id.namespace.as_ref()?, object.id.name), certificate.not_after))
+    };
+    objects.iter().filter(|object| is_secret(&object.body)).filter_map(end).collect()
+}
+
 /// Writes the record. With `snapshot`, it becomes what the last revision
 /// remembers of its objects.
 ///
@@ -200,33 +199,12 @@ pub async fn save(
     record: &mut Record,
     snapshot: Option<&Snapshot>,
 ) -> Result<(), RecordError> {
-    save_with_ends(cluster, namespace, record, snapshot, Ends::new()).await
-}
-
-/// The ends of the certificates in these objects.
-pub(crate) fn ends(objects: &[Object]) -> Ends {
-    let end = |object: &Object| {
-        let data = LiveSecret::from_manifest(&object.body).ok()?.data;
-        let certificate = LiveCertificate::read_leaf(&data).or_else(|_| LiveCertificate::read_authority(&data)).ok()?;
-        Some((format!("{}/{}", object.id.namespace.as_ref()?, object.id.name), certificate.not_after))
-    };
-    objects.iter().filter(|object| is_secret(&object.body)).filter_map(end).collect()
-}
-
-/// Like [`save`], with the ends of the certificates.
-pub(crate) async fn save_with_ends(
-    cluster: &Cluster,
-    namespace: &str,
-    record: &mut Record,
-    snapshot: Option<&Snapshot>,
-    ends: Ends,
-) -> Result<(), RecordError> {
     if let (Some(snapshot), Some(last)) = (snapshot, record.history.last_mut()) {
         last.objects = parts::save(cluster, namespace, snapshot).await?;
     }
     let malformed = |source| RecordError::Malformed { namespace: namespace.to_owned(), source };
     let parts = parts::save(cluster, namespace, &record.inventory).await?;
-    let written = Written { record: Record { inventory: Vec::new(), ..record.clone() }, parts, ends };
+    let written = Written { record: Record { inventory: Vec::new(), ..record.clone() }, parts };
     let map = ConfigMap {
         metadata: ObjectMeta {
             name: Some(NAME.into()),
@@ -301,15 +279,14 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_certificates_are_beside_the_record_of_format_2() {
+    fn the_ends_of_certificates_are_optional_in_a_record_of_format_2() {
         let earlier = r#"{"format": 2, "state": "installed", "version": "1", "profile": "dev", "started": "2030-01-01T00:00:00Z"}"#;
         let read = parse("farm", &map(earlier)).unwrap();
-        assert!(read.ends.is_empty() && !serde_json::to_string(&read).unwrap().contains("certificateEnds"));
-        let (record, ends) = (read.record.clone(), Ends::from([("farm/ca".into(), Timestamp::UNIX_EPOCH)]));
-        let text = serde_json::to_string(&Written { ends: ends.clone(), ..read }).unwrap();
-        assert_eq!(parse("farm", &map(&text)).unwrap().ends, ends);
-        // As a version reads it that knows no such field.
-        assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record);
+        assert!(!serde_json::to_string(&read).unwrap().contains("certificateEnds"));
+        let later = earlier.replacen('{', r#"{"certificateEnds": {"farm/ca": "1970-01-01T00:00:00Z"}, "#, 1);
+        let read = parse("farm", &map(&later)).unwrap();
+        assert_eq!(read.record.certificate_ends, BTreeMap::from([("farm/ca".into(), Timestamp::UNIX_EPOCH)]));
+        assert!(serde_json::to_string(&read).unwrap().contains(r#""certificateEnds":{"farm/ca":"#));
     }
 
     #[test]

@@ -103,7 +103,7 @@ pub(super) async fn reviewed(
         let answers: Vec<_> = answers.buffer_unordered(cluster.concurrency()).try_collect().await?;
         lacking.extend(answers.into_iter().flatten());
     }
-    Ok(access::judge_user(needs, &lacking, user.as_deref(), purposes))
+    Ok(access::judge(needs, &lacking, user.as_deref(), purposes))
 }
 
 struct Reviewer<'a> {

@@ -113,7 +113,7 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
     }
     replace::guard_dropped(&args, &earlier.dropped_by(&rendered.objects), global)?;
     replace::guard_immutable(&args, &earlier, &rendered.objects, global)?;
-    let files = export::files_naming(&rendered, &format, earlier_text, &resolved.not_derived);
+    let files = export::files(&rendered, &format, earlier_text, &resolved.not_derived);
     folder.guard(&files, args.overwrite_edits, global)?;
     if let Some(advice) = export::changeover(&format, earlier_text) {
         report::message(global, &format!("warning: this replaces an export of another layout. {advice}"));

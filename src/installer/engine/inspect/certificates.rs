@@ -1,5 +1,7 @@
 //! When certificates end, by what is public: the record, or the status of cert-manager's objects. Pure.
 
+use std::collections::BTreeMap;
+
 use bko_core::certificate::{CertificateSpec, Mode};
 use bko_core::manifest::Rendered;
 use jiff::{SignedDuration, Timestamp};
@@ -7,12 +9,11 @@ use serde_json::Value;
 
 use super::components::Seen;
 use super::view::{Certificate, Validity};
-use crate::cluster::record::Ends;
 
 /// cert-manager should have renewed a certificate long before.
 const SOON: SignedDuration = SignedDuration::from_hours(14 * 24);
 
-pub(super) fn of(rendered: Option<&Rendered>, ends: &Ends, seen: &[Seen<'_>], now: Timestamp) -> Vec<Certificate> {
+pub(super) fn of(rendered: Option<&Rendered>, ends: &BTreeMap<String, Timestamp>, seen: &[Seen<'_>], now: Timestamp) -> Vec<Certificate> {
     let is_provided = rendered.is_some_and(|rendered| rendered.mode == Mode::Provided);
     let specs = rendered.iter().flat_map(|it| &it.certificates).filter(|spec| !(is_provided && spec.is_authority()));
     let own = specs.map(|spec| recorded(spec, ends.get(&spec.secret_path()).copied(), now));

@@ -60,7 +60,7 @@ fn sorted(found: Vec<preflight::Finding>) -> (Vec<Finding>, Vec<Unchecked>) {
     let (mut findings, mut unchecked) = (Vec::new(), Vec::new());
     for finding in Report::new(found).findings {
         let preflight::Finding { check, verdict, .. } = finding;
-        let lacked = match finding.missing_permission() {
+        let lacked = match finding.missing_permission.as_deref() {
             None if check == Check::LOAD_BALANCER && verdict == CheckStatus::Warn => Some("list all services"),
             lacked => lacked,
         };

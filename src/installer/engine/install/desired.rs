@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bko_base::object::{Object, ObjectId};
 use bko_core::certificate::issue::{IssueError, LiveSecrets, materialise};
-use bko_core::certificate::{Gap, LiveSecret, secret_object};
+use bko_core::certificate::{LiveSecret, secret_object};
 use bko_core::manifest::{GeneratedSecret, Rendered};
 use bko_core::plan::{self, Desired, Record};
 use bko_core::preflight::secrets;
@@ -48,12 +48,11 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
 /// Checks the Secrets that the user provides. An unusable one ends the run before its first write;
 /// lesser faults are reported.
 fn missing(cluster: &Cluster, rendered: &Rendered, live: &LiveSecrets) -> Result<(), InstallError> {
-    let (fatal, told): (Vec<Gap>, _) =
-        secrets::gaps(rendered, live, super::clock::now()).into_iter().partition(|gap| gap.fatal);
-    for Gap { message, .. } in told {
-        cluster.report(Event::Warning { message });
+    let mut fatal = Vec::new();
+    for fault in secrets::faults(rendered, live, super::clock::now()) {
+        let message = format!("{}; {}", fault.message(), fault.hint);
+        if fault.fatal { fatal.push(message) } else { cluster.report(Event::Warning { message }) }
     }
-    let fatal: Vec<String> = fatal.into_iter().map(|gap| gap.message).collect();
     if fatal.is_empty() { Ok(()) } else { Err(InstallError::Certificates(IssueError::NotProvided(fatal))) }
 }
 

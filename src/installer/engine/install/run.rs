@@ -71,8 +71,10 @@ pub(super) async fn carry_out(
     let result = write(cluster, wanted, &plan, &mut record).await;
     record.outcome(result.as_ref().err().map(ToString::to_string), now());
     // A run that has failed may not have written its certificates.
-    let ends = if result.is_ok() { record::ends(&desired.objects) } else { record::Ends::new() };
-    let saved = record::save_with_ends(&cluster.for_cleanup(), namespace, &mut record, None, ends).await;
+    if result.is_ok() {
+        record.certificate_ends = record::certificate_ends(&desired.objects);
+    }
+    let saved = record::save(&cluster.for_cleanup(), namespace, &mut record, None).await;
     result.and(saved.map_err(InstallError::Record)).map(|()| plan)
 }
 

@@ -205,6 +205,7 @@ pub async fn uninstall(
         cluster.report(removal.event());
         removal.record.run.state = Progress::Uninstalling;
         removal.record.run.finished = None;
+        removal.record.certificate_ends.clear();
         record::save(cluster, namespace, &mut removal.record, None).await.map_err(InstallError::Record)?;
         super::failpoint::stop_at(stop_after, super::Failpoint::Intent);
         let result = remove(cluster, &mut removal, stop_after).await;

@@ -1,5 +1,7 @@
 //! What an export was made from. It travels with the export as a ConfigMap, and holds no secret.
 
+use std::collections::BTreeMap;
+
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -71,7 +73,7 @@ impl Recipe {
         let Self { version, settings } = self;
         let started = Timestamp::UNIX_EPOCH;
         let run = Run { state: Progress::Installed, message: None, version, settings, started, finished: None };
-        Record { format: FORMAT, run, inventory: Vec::new(), history: Vec::new() }
+        Record { format: FORMAT, run, inventory: Vec::new(), history: Vec::new(), certificate_ends: BTreeMap::new() }
     }
 }
 

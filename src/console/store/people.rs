@@ -98,19 +98,8 @@ impl Store {
         db.commit(person).await
     }
 
-    /// Changes a person. The caller has checked and hashed the password.
+    /// Changes a person, and counts their revoked and remaining tokens. The caller has checked and hashed the password.
     pub async fn change_person(
-        &self,
-        by: &Caller,
-        who: &str,
-        change: &PersonChange,
-        password_hash: Option<&str>,
-    ) -> Outcome<Person> {
-        Ok(self.change_person_counting(by, who, change, password_hash).await?.person)
-    }
-
-    /// The same, and it says what has become of the person's tokens.
-    pub async fn change_person_counting(
         &self,
         by: &Caller,
         who: &str,

@@ -112,13 +112,9 @@ impl Store {
         db.commit(session).await
     }
 
-    /// Replaces a password that has been verified, and ends all sessions of its person.
-    pub async fn change_password(&self, login: &Login, new_hash: &str) -> Outcome<()> {
-        self.change_password_counting(login, new_hash, false).await.map(drop)
-    }
-
-    /// The same. It revokes the person's tokens if that is asked for, and says what has become of them.
-    pub async fn change_password_counting(&self, login: &Login, new_hash: &str, revoke: bool) -> Outcome<TokenCounts> {
+    /// Replaces a password that has been verified, and ends all sessions of its person. With `revoke` it also revokes the
+    /// person's tokens.
+    pub async fn change_password(&self, login: &Login, new_hash: &str, revoke: bool) -> Outcome<TokenCounts> {
         let db = self.begin_as(login).await?;
         db.run("UPDATE people SET password_hash = $2 WHERE id = $1::uuid", &[&login.person, &new_hash]).await?;
         db.end_sessions(&login.person).await?;

@@ -76,15 +76,8 @@ impl Store {
         db.commit(IssuedToken { token, about }).await
     }
 
-    /// Ends a token of the person with this uuid, or with `None` anybody's.
-    pub async fn revoke_token(&self, person: Option<&str>, id: &str) -> Outcome<Token> {
-        let (db, id) = (self.begin().await?, Some(id).filter(|id| valid::is_uuid(id)));
-        let found: Option<Token> = db.first(&format!("{TOKENS} AND t.id = $2::uuid"), &[&person, &id]).await?;
-        db.revoke(found.ok_or_else(no_token)?).await
-    }
-
     /// Ends a token, if it is the caller's own or the caller may change its person.
-    pub async fn revoke_token_as(&self, by: &Caller, id: &str) -> Outcome<Token> {
+    pub async fn revoke_token(&self, by: &Caller, id: &str) -> Outcome<Token> {
         let (db, id) = (self.begin_alone().await?, Some(id).filter(|id| valid::is_uuid(id)));
         let one = format!("{TOKENS} AND t.id = $2::uuid");
         let token: Token = db.first(&one, &[&None::<&str>, &id]).await?.ok_or_else(no_token)?;
@@ -99,16 +92,12 @@ impl Store {
                 Problem::new(Reason::Forbidden, error).hint("ask the person who created the token, or an owner")
             );
         }
-        db.revoke(token).await
+        db.run("DELETE FROM tokens WHERE id = $1::uuid", &[&token.id]).await?;
+        db.commit(token).await
     }
 }
 
 impl Transaction {
-    async fn revoke(self, token: Token) -> Outcome<Token> {
-        self.run("DELETE FROM tokens WHERE id = $1::uuid", &[&token.id]).await?;
-        self.commit(token).await
-    }
-
     /// Revokes all tokens of a person if `revoke` says so, and counts them either way.
     pub(crate) async fn settle_tokens(&self, person: &str, revoke: bool) -> Outcome<TokenCounts> {
         #[derive(Deserialize)]

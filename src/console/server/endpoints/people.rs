@@ -50,7 +50,7 @@ async fn add(call: Call, person: NewPerson) -> Outcome<Person> {
 async fn change(call: Call, change: PersonChange) -> Outcome<ChangedPerson> {
     let (console, who) = (call.state::<Console>()?, call.parameter("person"));
     let hash = hash(&console, &call.caller, change.password.as_ref()).await?;
-    console.store.change_person_counting(&call.caller, who, &change, hash.as_deref()).await
+    console.store.change_person(&call.caller, who, &change, hash.as_deref()).await
 }
 
 async fn remove(call: Call) -> Outcome<Person> {

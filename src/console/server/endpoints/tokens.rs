@@ -54,5 +54,5 @@ async fn create(call: Call, token: NewToken) -> Outcome<IssuedToken> {
 
 async fn revoke(call: Call) -> Outcome<Token> {
     person(&call.caller)?;
-    call.state::<Console>()?.store.revoke_token_as(&call.caller, call.parameter("token")).await
+    call.state::<Console>()?.store.revoke_token(&call.caller, call.parameter("token")).await
 }

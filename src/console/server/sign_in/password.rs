@@ -109,5 +109,5 @@ async fn change(call: Call, change: PasswordChange) -> Outcome<TokenCounts> {
     let login = check(&console, email, &current.0, &[Counter::new("change", email, 5)]).await?;
     let login = login.ok_or_else(|| Problem::new(Reason::Forbidden, "the current password is incorrect"))?;
     let hash = console.sign_in.hasher.hash(&password).await?;
-    console.store.change_password_counting(&login, &hash, revoke_tokens).await
+    console.store.change_password(&login, &hash, revoke_tokens).await
 }

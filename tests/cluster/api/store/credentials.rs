@@ -60,7 +60,7 @@ async fn a_stored_session_is_taken_in_one_way_and_ends_with_its_cause(_: Arc<Clu
     assert_eq!(caller(&store, &edge, at("shop")).await?, None);
 
     let (session, old) = (sign_in(&store).await?, store.password_of(ADA).await?.unwrap());
-    store.change_password(&old, "new").await?;
+    store.change_password(&old, "new", false).await?;
     assert_eq!(caller(&store, &session, Via::Cookie).await?, None);
     assert_eq!(reason(store.start_session(&old).await), Some(Reason::Unauthenticated));
 
@@ -90,7 +90,7 @@ async fn a_load_revives_no_session_and_no_revoked_token(_: Arc<Cluster>) -> Resu
         anyhow::Ok(found)
     };
 
-    store.revoke_token(None, &revoked.about.id).await?;
+    store.revoke_token(&Caller::admin(), &revoked.about.id).await?;
     store.end_session(&Hash::of(&session.0)).await?;
     whole(&database)?.load(&dump[..], true).await?;
     assert_eq!(admitted(&store).await?, [false, true, false]);
@@ -119,7 +119,8 @@ async fn a_stored_token_follows_its_owner_and_expires(_: Arc<Cluster>) -> Result
     let robot = caller(&store, &issued.token, Via::Bearer).await?.unwrap();
     assert!(robot.may(Right::Change, Some("shop")) && !robot.may(Right::View, Some("blog")));
     assert_eq!(reason(store.add_token(&robot, &new).await), Some(Reason::Forbidden));
-    assert_eq!(reason(store.revoke_token(Some(&bob), &issued.about.id).await), Some(Reason::NotFound));
+    let as_bob = Caller { id: Some(bob.clone()), ..robot.clone() };
+    assert_eq!(reason(store.revoke_token(&as_bob, &issued.about.id).await), Some(Reason::Forbidden));
     let used = database.sql("update tokens set used_at = used_at + interval '1 hour' returning used_at").await?;
     store.grant(&Caller::admin(), None, &member(Role::PlatformViewer, ADA)).await?;
     assert!(!caller(&store, &issued.token, Via::Bearer).await?.unwrap().may(Right::Change, Some("shop")));
@@ -151,7 +152,7 @@ async fn a_stored_password_that_a_lesser_role_has_set_makes_no_owner(_: Arc<Clus
     let (same, owner) = (PersonChange::default(), member(Role::Owner, ADA));
     add(&store, ADA, None).await?;
     store.change_person(&less, ADA, &same, Some("lent")).await?;
-    store.change_password(&store.password_of(ADA).await?.unwrap(), "changed").await?;
+    store.change_password(&store.password_of(ADA).await?.unwrap(), "changed", false).await?;
     let ada = caller(&store, &sign_in(&store).await?, Via::Cookie).await?.unwrap();
     let new = NewToken { name: "kept".into(), ..NewToken::default() };
     let token = store.add_token(&ada, &new).await?.token;

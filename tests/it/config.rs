@@ -259,9 +259,9 @@ fn the_timers_of_the_election_reach_the_servers_of_all_families() {
 }
 
 #[test]
-fn the_default_timers_of_daemons_are_the_published_constants() {
+fn the_default_timers_of_daemons_are_half_a_minute() {
     let Settings { memory_settle, volume_wait, .. } = Settings::default();
-    assert_eq!((memory_settle, volume_wait), (bko_farm_core::recycle::SETTLED, bko_farm_core::health::PROVISIONING));
+    assert_eq!([memory_settle.as_secs(), volume_wait.as_secs()], [30, 30]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bko_core::arch::Arch;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::config::Base;
-use bko_farm_core::build::{PROJECT_KEY, as_made, build, disruption};
+use bko_farm_core::build::{PROJECT_KEY, build, disruption, with_claim};
 use bko_farm_core::settings::{CacheKind, Sandbox, Settings};
 use bko_farm_core::validate::{Invalid, servable, validate};
 
@@ -102,10 +102,13 @@ fn a_cache_on_the_nodes_disk_has_no_claim_and_one_that_exists_stays_where_it_is(
             .all(|v| v.name != "cache")
     );
     let default = Arc::new(Settings::default());
-    assert_eq!(as_made(&ephemeral, Some(&claimed)).cache_kind, CacheKind::Pvc);
-    assert_eq!(as_made(&default, Some(&made)).cache_kind, CacheKind::EmptyDir);
-    assert!(Arc::ptr_eq(&as_made(&ephemeral, None), &ephemeral));
-    assert!(Arc::ptr_eq(&as_made(&default, Some(&claimed)), &default));
+    let has_claim = |set: &k8s_openapi::api::apps::v1::StatefulSet| {
+        set.spec.as_ref().map(|spec| spec.volume_claim_templates.is_some())
+    };
+    assert_eq!(with_claim(&ephemeral, has_claim(&claimed)).cache_kind, CacheKind::Pvc);
+    assert_eq!(with_claim(&default, has_claim(&made)).cache_kind, CacheKind::EmptyDir);
+    assert!(Arc::ptr_eq(&with_claim(&ephemeral, None), &ephemeral));
+    assert!(Arc::ptr_eq(&with_claim(&default, has_claim(&claimed)), &default));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::callers::{Caller, attribute};
-use bko_farm_core::insight::{Insight, Stream, Timings, Verdict, Vertex, appraise, appraise_vertices, review};
+use bko_farm_core::insight::{Insight, Stream, Timings, Verdict, Vertex, appraise, review};
 use bko_farm_core::observation::{Build, CompanionReport};
 use bko_farm_core::project::{own_builds, remember};
 use bko_farm_core::settings::Settings;
@@ -20,7 +20,7 @@ fn at(ms: i64) -> Timestamp {
 fn judge_build(timings: &mut Timings, build: &Build, events: Vec<Vertex>) -> Option<Insight> {
     let mut stream = Stream::default();
     events.into_iter().for_each(|event| stream.update(event));
-    appraise(build, stream, timings)
+    appraise(build, stream, timings).map(|appraisal| appraisal.insight)
 }
 
 fn judge(timings: &mut Timings, began: i64, events: Vec<Vertex>) -> Insight {
@@ -286,7 +286,7 @@ fn causes(timings: &mut Timings, began: i64, graph: &str, missed: &str) -> Vec<S
         stream.update(if has_missed { ran(&vertex, time, time + 1) } else { cached(&vertex, time) });
     }
     let build = Build { started: Some(at(began)), ..Build::default() };
-    let appraisal = appraise_vertices(&build, stream.clone(), timings).unwrap();
+    let appraisal = appraise(&build, stream.clone(), timings).unwrap();
     let misses = |verdicts: Vec<Verdict>| Vec::from_iter(verdicts.into_iter().filter_map(|verdict| verdict.miss));
     let (first, again) = (misses(appraisal.vertices), misses(review(&build, stream, timings).unwrap().vertices));
     assert_eq!(first, again, "the build was compared with itself");

@@ -104,7 +104,7 @@ async fn history_answers_as_recorded(release: &str) {
     let log = Log { build: first["id"].as_str().unwrap().to_owned(), ..Log::default() };
     assert!(!answers["log"]["lines"].as_array().unwrap().is_empty());
     for (name, question) in [("builds", Question::Builds(Builds::default())), ("log", Question::Log(log))] {
-        let mut answer: Value = serde_json::from_slice(&store.answer(question).await.unwrap()).unwrap();
+        let mut answer: Value = serde_json::from_slice(&store.ask(question).await.unwrap()).unwrap();
         // The volume also has the builds that ran after the answer was recorded. Those come first.
         if let Some(Value::Array(rows)) = answer.get_mut("rows") {
             rows.drain(..rows.len() - answers[name]["rows"].as_array().unwrap().len());

@@ -27,6 +27,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
 use bko_farm::route::{Auth, Config, Metrics, RateLimit, Router, Secret, Timeouts, TrustedProxies, run};
+use bko_runtime::http::Bounds;
 use http_body_util::BodyExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -102,10 +103,11 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let auth = config.auth.clone();
-        let router = Router::new(config, memory.clone(), Metrics::default());
+        let router = Router::new(config, memory.clone(), Metrics::default(), None);
         let shutdown = CancellationToken::new();
         tokio::spawn(auth.keep_fresh(shutdown.clone()));
-        let done = tokio::spawn(run(listener, router, timeouts, None, shutdown.clone()));
+        let done =
+            tokio::spawn(run(listener, router, Bounds::new("api", timeouts, Bounds::API), None, shutdown.clone()));
         Self { address, shutdown, done }
     }
 

@@ -41,7 +41,7 @@ pub(crate) async fn checks(forge: &bko_forge::Repository, commit: &str) -> Resul
         State::Cancelled => Progress::Cancelled,
     };
     // Our own status is pending while the commit waits, and must not hold back a skipped check.
-    let all = forge.checks_with(commit, |name| !name.starts_with(&status_name(""))).await.map_err(unavailable)?;
+    let all = forge.checks(commit, |name| !name.starts_with(&status_name(""))).await.map_err(unavailable)?;
     Ok(all.into_iter().map(|check| Check { name: check.name, state: progress(check.state) }).collect())
 }
 

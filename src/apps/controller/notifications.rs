@@ -19,7 +19,7 @@ pub(crate) async fn run(notifier: &Notifier, server: &Server, files: Arc<Files>)
         return;
     }
     let tokens = move |repository: Repository| token_expiry(files.clone(), repository).boxed();
-    server.shutdown.leaving.run_until_cancelled(notifier.run_as_lease_holder(server, &tokens)).await;
+    server.shutdown.leaving.run_until_cancelled(notifier.run(server, &tokens)).await;
 }
 
 async fn token_expiry(files: Arc<Files>, repository: Repository) -> Result<Option<Timestamp>> {

@@ -173,9 +173,9 @@ impl Settings {
             cluster: None,
         };
         let scope = Scope { search_path: vec![schema::NAME.to_owned()], migrations: Vec::new() };
-        match bko_sql::connect_in(&target, &scope).await {
+        match bko_sql::connect(&target, &scope).await {
             Err(problem) if problem.reason == "TlsFailed" && mode == SslMode::Prefer => {
-                bko_sql::connect_in(&Target { tls: None, ..target }, &scope).await
+                bko_sql::connect(&Target { tls: None, ..target }, &scope).await
             }
             connected => connected,
         }

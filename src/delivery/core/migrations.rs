@@ -99,7 +99,7 @@ impl Step {
         let style = Style { transaction: spec.transaction, variables: spec.variables, is_foreign, is_forward };
         match (&spec.sql, spec.statements.as_slice()) {
             (Some(sql), []) => Script::parse_with(self.engine, sql, style),
-            (None, statements) => Script::from_statements_with(self.engine, statements, style),
+            (None, statements) => Script::from_statements(self.engine, statements, style),
             _ => Err(Problem::new(crate::api::reason::VALIDATION_FAILED, "set exactly one of sql, statements")),
         }
     }

@@ -34,7 +34,7 @@ impl Controller {
         let (target, search_path) =
             target.map_err(|problem| Problem::new(problem.reason, format!("Store {name:?}: {problem}")))?;
         let migrations = steps.iter().map(|step| (step.order().unsigned_abs(), step.ledger_name())).collect();
-        Ok((bko_sql::connect_in(&target, &Scope { search_path, migrations }).await?, defaults))
+        Ok((bko_sql::connect(&target, &Scope { search_path, migrations }).await?, defaults))
     }
 
     /// The keys of a source that hold text, if it exists.

@@ -143,7 +143,13 @@ async fn ask(args: &ExpiryArgs, global: &Global) -> Result<Preview, Failure> {
     }
     let settings = Settings::from(&config);
     let (projects, claims) = ops::caches(&client, &settings.namespace).await?;
-    let plan = expiry::decide(&Vec::from_iter(&projects), &Vec::from_iter(&claims), &settings, settings.clock.now());
+    let plan = expiry::decide(
+        &Vec::from_iter(&projects),
+        &Vec::from_iter(&claims),
+        &settings,
+        settings.expiry.unused_for,
+        settings.clock.now(),
+    );
     Ok(Preview {
         unused_for_seconds: settings.expiry.unused_for.map(|age| age.as_secs()),
         max_total_bytes: settings.expiry.max_total,

@@ -199,7 +199,7 @@ async fn work(daemon: Daemon, file: PathBuf, mut queue: watch::Receiver<Vec<Job>
                 () = &mut batch => None,
                 stream = replay(&daemon, &build) => stream,
             };
-            let appraisal = stream.and_then(|stream| insight::appraise_vertices(&build, stream, &mut book.timings));
+            let appraisal = stream.and_then(|stream| insight::appraise(&build, stream, &mut book.timings));
             let insight = appraisal.as_ref().map(|appraisal| appraisal.insight.clone());
             if let Some(appraisal) = appraisal {
                 readers.note(|ledger| ledger.hold(&build.reference, appraisal));

@@ -93,7 +93,7 @@ async fn undrain(State(targets): State<Targets>) -> StatusCode {
 
 async fn prune(State(targets): State<Targets>) -> Response {
     match targets.watch.observation().running() {
-        Some(0) => answer(targets.daemon.prune(None, PRUNE_LIMIT).await),
+        Some(0) => answer(targets.daemon.prune(None, 0, PRUNE_LIMIT).await),
         Some(builds) => (StatusCode::CONFLICT, format!("{builds} builds are running\n")).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the daemon is not responding\n").into_response(),
     }

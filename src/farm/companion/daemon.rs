@@ -294,21 +294,11 @@ impl Daemon {
     }
 
     /// Removes what is not in use: all of it, or the least recently used until
-    /// `min_free` bytes of the volume are free.
+    /// `min_free` bytes of the volume are free. It stops once the cache is smaller than `keep` bytes.
     ///
     /// # Errors
     /// When the daemon does not finish in time, or refuses.
-    pub async fn prune(&self, min_free: Option<u64>, within: Duration) -> Result<Pruned, AskDaemon> {
-        self.prune_keeping(min_free, 0, within).await
-    }
-
-    /// Prunes like [`Self::prune`], but stops once the cache is smaller than `keep` bytes.
-    pub(super) async fn prune_keeping(
-        &self,
-        min_free: Option<u64>,
-        keep: u64,
-        within: Duration,
-    ) -> Result<Pruned, AskDaemon> {
+    pub async fn prune(&self, min_free: Option<u64>, keep: u64, within: Duration) -> Result<Pruned, AskDaemon> {
         let (min_free_space, reserved_space) = (signed(min_free.unwrap_or(0)), signed(keep));
         // Older daemons prune everything if enough space is already free, unless they are allowed to keep it all.
         let max_used_space = if min_free.is_some() { i64::MAX } else { 0 };

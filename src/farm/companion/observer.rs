@@ -86,7 +86,7 @@ impl Observer {
         self.run_with(None).await;
     }
 
-    /// The same, and tells the ledger what the appraiser finds.
+    /// Watches for ever, and writes to the ledger what the appraiser finds.
     pub(super) async fn run_with(self, ledger: Option<watch::Sender<Ledger>>) {
         let mut followers = Followers::new(self.daemon.clone());
         let mut appraiser =

@@ -165,9 +165,9 @@ impl Pruner {
         if volume.byte_ratio() >= FULL {
             self.give_reserve().await;
         }
-        let mut pruned = self.daemon.prune_keeping(min_free, keep, PRUNE_LIMIT).await;
+        let mut pruned = self.daemon.prune(min_free, keep, PRUNE_LIMIT).await;
         if matches!(&pruned, Err(error) if error.lacks_room()) && self.give_reserve().await {
-            pruned = self.daemon.prune(min_free, PRUNE_LIMIT).await;
+            pruned = self.daemon.prune(min_free, 0, PRUNE_LIMIT).await;
         }
         match pruned {
             Ok(pruned) if pruned.records == 0 && persists && keep == 0 => {

@@ -293,7 +293,7 @@ impl Caches {
             hints,
             project,
         };
-        let step = availability::decide_with(&observed, self.unschedulable, self.volume_wait, self.clock.now());
+        let step = availability::decide(&observed, self.unschedulable, self.volume_wait, self.clock.now());
         Some((observed, step))
     }
 

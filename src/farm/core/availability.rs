@@ -50,12 +50,8 @@ pub enum Step {
 /// A daemon is ready when its gate is open, its StatefulSet asks for it, its
 /// Service leads to it, and the pod of the current revision is ready and stays.
 /// `unschedulable` is how long a pod may wait where no node can ever take it.
-pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> Step {
-    decide_with(observed, unschedulable, health::PROVISIONING, now)
-}
-
-/// Like [`decide`], where a volume may take `volume_wait` to be made, attached or mounted.
-pub fn decide_with(observed: &Observed, unschedulable: Duration, volume_wait: Duration, now: Timestamp) -> Step {
+/// A volume may take `volume_wait` to be made, attached or mounted.
+pub fn decide(observed: &Observed, unschedulable: Duration, volume_wait: Duration, now: Timestamp) -> Step {
     let (project, pod) = (&observed.project, observed.pod.as_deref());
     let gate = project.status.as_ref().map(|status| status.gate).unwrap_or_default();
     let unsafe_by = |message: String| {
@@ -242,7 +238,7 @@ mod tests {
             ("service", Value::Null, starting("Service")),
             ("service.spec.selector", json!({build::GATE: "closed"}), starting("Service")),
         ] {
-            assert_eq!(decide(&ready_but(path, value), Duration::ZERO, at(0)), step, "{path}");
+            assert_eq!(decide(&ready_but(path, value), Duration::ZERO, Duration::from_secs(30), at(0)), step, "{path}");
         }
     }
 
@@ -267,7 +263,11 @@ mod tests {
             let observed = announced_but(path, value);
             let address = companion_to_ask(&observed.project, observed.pod.as_deref().unwrap());
             assert_eq!(address.is_some(), is_asked, "{path}");
-            assert_eq!(is_announced(&observed, &decide(&observed, Duration::ZERO, at(0))), counts, "{path}");
+            assert_eq!(
+                is_announced(&observed, &decide(&observed, Duration::ZERO, Duration::from_secs(30), at(0))),
+                counts,
+                "{path}"
+            );
         }
     }
 
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_failed_pod_is_a_fault_and_an_unready_one_is_not() {
-        let step = |status| decide(&ready_but("pod.status", status), Duration::ZERO, at(0));
+        let step = |status| decide(&ready_but("pod.status", status), Duration::ZERO, Duration::from_secs(30), at(0));
         assert!(matches!(step(json!({"phase": "Failed"})), Step::NoteFault(("PodFailed", 0, Some(_)), _)));
         assert!(matches!(step(json!({"phase": "Running"})), Step::ClearFault(DaemonState::Starting(_))));
     }

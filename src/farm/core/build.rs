@@ -98,13 +98,8 @@ pub fn build(project: &Valid<'_>, settings: &Settings, base: &Base, capacity: Op
     Resources { stateful_set: stateful_set(project, settings, base, room), service: service(project, settings) }
 }
 
-/// The settings for a daemon that may exist already: it keeps its cache where
-/// it was made, since the claims of a StatefulSet can never be changed.
-pub fn as_made(settings: &Arc<Settings>, live: Option<&StatefulSet>) -> Arc<Settings> {
-    with_claim(settings, live.and_then(|set| set.spec.as_ref()).map(|spec| spec.volume_claim_templates.is_some()))
-}
-
-/// The same, given only whether the daemon has a claim.
+/// The settings for a daemon that may exist already, with or without a claim. It keeps its cache where it was made,
+/// since the claims of a StatefulSet can never be changed.
 pub fn with_claim(settings: &Arc<Settings>, has_claim: Option<bool>) -> Arc<Settings> {
     let made = match has_claim {
         None => return settings.clone(),

@@ -114,13 +114,8 @@ pub fn names(entry: &str, key: &str, repo: &str) -> bool {
     entry.trim() == key || policy::matches_repo(entry, repo)
 }
 
-/// Decides which caches expire under `settings.expiry`.
-pub fn decide(projects: &[&BuildProject], claims: &[&CachedClaim], settings: &Settings, now: Timestamp) -> Plan {
-    decide_with(projects, claims, settings, settings.expiry.unused_for, now)
-}
-
-/// Decides which caches expire, with `max_age` in place of the policy's `unused_for`.
-fn decide_with(
+/// Decides which caches expire under `settings.expiry`, with `max_age` in place of its `unused_for`.
+pub fn decide(
     projects: &[&BuildProject],
     claims: &[&CachedClaim],
     settings: &Settings,

@@ -72,8 +72,6 @@ impl DaemonFault {
 /// Long enough for what a cluster mends within seconds: a Secret that is being
 /// made, a webhook that is being rolled.
 const SHORT: Duration = Duration::from_secs(5);
-/// For a volume that is being made, unless `daemon.volumeWaitSeconds` says otherwise.
-pub const PROVISIONING: Duration = Duration::from_secs(30);
 /// A storage driver retries by itself, and a cloud takes a minute to move a disk. So what waits for a driver gets
 /// this many times the wait for a volume.
 const DRIVER_WAITS: u32 = 3;

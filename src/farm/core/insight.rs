@@ -121,12 +121,7 @@ struct Judged<'a> {
 
 /// Judges a build that has ended, and adds its executed steps to the timings. Returns `None` for
 /// a stream that is empty or too large.
-pub fn appraise(build: &Build, stream: Stream, timings: &mut Timings) -> Option<Insight> {
-    appraise_vertices(build, stream, timings).map(|appraisal| appraisal.insight)
-}
-
-/// [`appraise`], with the verdict on each vertex.
-pub fn appraise_vertices(build: &Build, stream: Stream, timings: &mut Timings) -> Option<Appraisal> {
+pub fn appraise(build: &Build, stream: Stream, timings: &mut Timings) -> Option<Appraisal> {
     let began = build.started?.as_microsecond();
     let nodes = stream.resolve()?;
     let first_build = is_first(&nodes, timings, began);

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
 use kube_core::ResourceExt;
 
 use crate::api::{BuildProject, BuildProjectStatus, InflightEntry, Tier};
@@ -159,13 +158,6 @@ pub fn unused_due(project: &BuildProject, age: Duration, now: Timestamp) -> Opti
 pub fn older_entries(status: &BuildProjectStatus, age: Duration, now: Timestamp) -> Vec<String> {
     let old = status.inflight.iter().filter(|entry| self::age(entry.since.0, now) >= age);
     old.map(|entry| entry.id.clone()).collect()
-}
-
-/// For how long a pod has been ready; `None` when it is not.
-pub fn ready_for(pod: &Pod, now: Timestamp) -> Option<Duration> {
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let ready = conditions.find(|c| c.type_ == "Ready" && c.status == "True")?;
-    ready.last_transition_time.as_ref().map(|since| age(since.0, now))
 }
 
 /// Whether a fork or a retiring clone that nothing wants may be deleted with its cache.

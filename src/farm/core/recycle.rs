@@ -3,8 +3,6 @@
 //!
 //! In: the daemons' certificate, a daemon's pod and memory. Out: a [`Recycle`]. No IO.
 
-use std::time::Duration;
-
 use bko_core::certificate::LiveCertificate;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -12,10 +10,6 @@ use sha2::{Digest, Sha256};
 
 /// Annotation of a daemon's pod: the digest of the certificates that it was started with.
 pub const CERTIFICATES: &str = "buildkit-operator.socialgouv.github.io/certificates";
-
-/// Memory is judged this long after a build, unless `daemon.memorySettleSeconds` says otherwise. A
-/// daemon that never built is not judged: a restart would free nothing.
-pub const SETTLED: Duration = Duration::from_secs(30);
 
 /// A reason that never cuts a build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

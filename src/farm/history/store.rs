@@ -77,16 +77,8 @@ impl Store {
         Ok(Self { database, writer, readers: Arc::new(Semaphore::new(READERS)) })
     }
 
-    /// The JSON of the answer. [`Error::Invalid`] is the fault of who asks.
-    pub async fn answer(&self, question: Question) -> Result<Vec<u8>> {
-        self.ask(question).await.map_err(|error| match error {
-            Error::Wrong(problem) => Error::Invalid(problem.line()),
-            other => other,
-        })
-    }
-
-    /// The same, but a hint stays apart from its message.
-    pub(crate) async fn ask(&self, question: Question) -> Result<Vec<u8>> {
+    /// The JSON of the answer. [`Error::Invalid`] is the fault of the caller.
+    pub async fn ask(&self, question: Question) -> Result<Vec<u8>> {
         if let Question::Erase(id) = question {
             return Ok(to_vec(&self.write(move |it| it.erase(&id)).await?)?);
         }
@@ -199,7 +191,7 @@ fn answer(database: &Database, question: &Question) -> Result<Vec<u8>> {
             Question::Log(asked) => to_vec(&window::window(db, live, asked)?),
             Question::State => to_vec(&database.state(db)?),
             Question::Usage(asked) => to_vec(&usage::usage(db, asked, &database.bounds, now)?),
-            Question::Erase(_) => return Err(Error::Invalid("only the writer erases".into())),
+            Question::Erase(_) => return Err(Error::invalid("only the writer erases")),
         }?)
     })
 }

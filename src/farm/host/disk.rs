@@ -101,12 +101,6 @@ impl Disk {
         }
     }
 
-    /// Adds a hint to an error message that a full disk caused.
-    pub fn explain(&self, text: String) -> String {
-        // Callers of this released function may pass its own result.
-        if text.contains(&self.frees) { text } else { self.describe(&text) }
-    }
-
     /// An error's message, with a hint if the operating system says that the disk is full.
     pub(crate) fn describe(&self, error: &dyn std::fmt::Display) -> String {
         let text = error.to_string();
@@ -341,7 +335,7 @@ async fn take(core: &HostState, step: &Step, free: Option<u64>) -> Result<Freed,
 
 async fn ask(core: &HostState, key: &str, free: Option<u64>) -> Result<Freed, String> {
     let daemon = core.client(key)?;
-    let pruned = core.disk.with_reserve(|| daemon.prune(free, PRUNE)).await.map_err(|error| error.to_string())?;
+    let pruned = core.disk.with_reserve(|| daemon.prune(free, 0, PRUNE)).await.map_err(|error| error.to_string())?;
     let left = daemon.cache(PRUNE).await.ok().flatten().map(|left| left.bytes);
     if let Some(left) = left {
         note(core, key, left).await;
@@ -392,9 +386,8 @@ mod tests {
     #[test]
     fn what_fails_for_room_says_how_to_make_some() {
         let disk = Disk::new(Path::new("/var/lib/bko"), "");
-        let told = disk.explain("cannot write \"x\": No space left on device (os error 28)".to_owned());
+        let told = disk.describe(&"cannot write \"x\": No space left on device (os error 28)");
         assert!(told.ends_with("free up disk space, for example with `bko-install prune --unused-for 0s`"), "{told}");
-        assert_eq!(disk.explain(told.clone()), told, "once");
-        assert_eq!(disk.explain("no such luck".to_owned()), "no such luck");
+        assert_eq!(disk.describe(&"no such luck"), "no such luck");
     }
 }

@@ -23,7 +23,7 @@ use super::secrets;
 
 /// The client certificate with its key and its authority. [`files`] names them.
 pub async fn export(client: &kube::Client, namespace: &str, operator_namespace: &str) -> Result<SecretData, Failure> {
-    let specs = declared(namespace, operator_namespace)?;
+    let specs = declared(namespace, operator_namespace, false)?;
     let is_client = |role: &Role| matches!(role, Role::Leaf { usages, .. } if usages.contains(&Usage::ClientAuth));
     let spec = specs.iter().find(|spec| is_client(&spec.role)).context("no client certificate is declared")?;
     let hint = "`bko-install cluster init` issues the certificate; choose another namespace with --namespace";
@@ -69,11 +69,7 @@ const UNUSED_IMAGE: &str = "bko-install:none";
 
 /// The declared certificates, without the names that they must cover: those
 /// come from the values of the installation, which are not known here.
-pub(crate) fn declared(namespace: &str, operator_namespace: &str) -> Result<Vec<CertificateSpec>, Failure> {
-    declared_with(namespace, operator_namespace, false)
-}
-
-fn declared_with(
+pub(crate) fn declared(
     namespace: &str,
     operator_namespace: &str,
     has_insight: bool,

@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use axum::http::{HeaderMap, HeaderName};
-use bko_base::network::Networks;
-pub use bko_base::network::ParseNetwork;
+use bko_base::network::{Networks, ParseNetwork};
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 

@@ -37,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use args::{ConfigError, RouteArgs};
-pub use client::{ParseNetwork, TrustedProxies};
+pub use client::TrustedProxies;
 pub use identity::{Auth, AuthError, GivenToken, Identity, Secret};
 pub use limit::{RateError, RateLimit};
 pub use metrics::Metrics;
@@ -90,18 +90,8 @@ struct Shared {
 }
 
 impl Router {
-    /// Builds the API over a provisioner.
-    pub fn new(config: Config, provisioner: Arc<dyn Provisioner>, metrics: Metrics) -> Self {
-        Self::with_dashboard(config, provisioner, metrics, None)
-    }
-
-    /// The same, with answers that name their pages in the dashboard at an address such as `https://HOST`.
-    pub fn with_dashboard(
-        config: Config,
-        provisioner: Arc<dyn Provisioner>,
-        metrics: Metrics,
-        dashboard: Option<String>,
-    ) -> Self {
+    /// Builds the API over a provisioner. Answers name their pages in the `dashboard`, an address such as `https://HOST`.
+    pub fn new(config: Config, provisioner: Arc<dyn Provisioner>, metrics: Metrics, dashboard: Option<String>) -> Self {
         let releases = TaskTracker::new();
         let document = OnceLock::new();
         let strangers = Arc::new(strangers::Strangers::new(metrics.clone()));

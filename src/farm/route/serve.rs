@@ -15,11 +15,10 @@ use super::Router;
 pub async fn run(
     listener: impl Listen,
     router: Router,
-    bounds: impl Into<Bounds>,
+    bounds: Bounds,
     tls: Option<TlsAcceptor>,
     shutdown: CancellationToken,
 ) {
-    let bounds = bounds.into();
     let grace = bounds.timeouts().shutdown;
     http::run(listener, router.service(), bounds, tls, shutdown).await;
     router.releases.close();

@@ -63,7 +63,7 @@ impl Api {
         let bounds = Bounds::api(self.config.route_wait, self.config.max_conns);
         self.config.auth.register_metrics(registry);
         tasks.spawn(self.config.auth.clone().keep_fresh(shutdown.closing.clone()));
-        let router = Router::with_dashboard(self.config, farm, route::Metrics::register(registry), self.dashboard);
+        let router = Router::new(self.config, farm, route::Metrics::register(registry), self.dashboard);
         let closing = shutdown.closing.clone();
         router.use_bucket(settings, settings.registry_ca.as_bytes(), tasks, &closing);
         if let Some((listener, certificate)) = self.tls {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::pin::Pin;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use bko_backup::{Digest, Place};
 use bko_base::object::ObjectId;
 use futures::future::LocalBoxFuture;
@@ -215,25 +215,15 @@ pub trait Contents {
     /// Reads a stream.
     fn read<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, Result<Reader>>;
     /// The projects that are asked for; empty for all.
-    fn projects(&self) -> &[String] {
-        &[]
-    }
+    fn projects(&self) -> &[String];
     /// The time up to which it knows a project, or that there was none of that name. `None` if it could not be saved.
-    fn saved_at(&self, _project: &str) -> Option<jiff::Timestamp> {
-        self.id().parse().ok()
-    }
+    fn saved_at(&self, project: &str) -> Option<jiff::Timestamp>;
     /// The backup location from which data will be filled, if it can be read.
-    fn location(&self) -> Option<&Place> {
-        None
-    }
+    fn location(&self) -> Option<&Place>;
     /// Whether a part of some [`Blobs`] is there. It is not if the archive was copied without what lay beside it.
-    fn has_blob(&self, _: &Digest) -> bool {
-        false
-    }
+    fn has_blob(&self, blob: &Digest) -> bool;
     /// Reads such a part.
-    fn blob<'a>(&'a self, blob: &'a Digest) -> LocalBoxFuture<'a, Result<Reader>> {
-        Box::pin(async move { Err(anyhow!("the archive has no blob of {blob}")) })
-    }
+    fn blob<'a>(&'a self, blob: &'a Digest) -> LocalBoxFuture<'a, Result<Reader>>;
 }
 
 /// What to do with something that is there already and differs from the archive.

@@ -71,11 +71,7 @@ impl Run for Verb {
 
 /// Runs a command line, program name first, to its exit code. `--help` and wrong usage end the process. `--version`
 /// prints `version` after the name.
-pub fn run(
-    platform: &'static Platform,
-    version: &'static str,
-    words: impl IntoIterator<Item = OsString>,
-) -> ExitCode {
+pub fn run(platform: &'static Platform, version: &'static str, words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
     let matches = parse(platform, version, &words).unwrap_or_else(|error| exit_with(platform, &words, &error));
     let roles = roles(platform, first_role(&words));

@@ -132,12 +132,6 @@ impl Bounds {
     }
 }
 
-impl From<Timeouts> for Bounds {
-    fn from(timeouts: Timeouts) -> Self {
-        Self::new("api", timeouts, Self::API)
-    }
-}
-
 /// What the connection knows of a request; an extension of the request.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {

@@ -15,14 +15,9 @@ pub enum LogFormat {
     Json,
 }
 
-/// Starts logging. `filter` is a `tracing` directive list, for example `info,kube=debug`; a
-/// malformed directive is left out.
-pub fn start(filter: &str, format: LogFormat) {
-    start_to(filter, format, std::io::stderr);
-}
-
-/// Starts logging to somewhere else than standard error, a line in one write.
-pub fn start_to<W>(filter: &str, format: LogFormat, writer: W)
+/// Starts logging to `writer`, a line in one write. `filter` is a `tracing` directive list, for example
+/// `info,kube=debug`; a malformed directive is left out.
+pub fn start<W>(filter: &str, format: LogFormat, writer: W)
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {

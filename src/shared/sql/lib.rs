@@ -16,5 +16,5 @@ mod traces;
 pub use driver::{Report, migrate};
 pub(crate) use engine::FENCE;
 pub use engine::{Engine, Facts, Host, Options, SESSION, lock_lost};
-pub use target::{Scope, Target, connect, connect_in};
+pub use target::{Scope, Target, connect};
 pub use traces::traces;

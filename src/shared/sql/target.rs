@@ -44,13 +44,8 @@ pub struct Scope {
     pub migrations: Vec<(u64, String)>,
 }
 
-/// Logs in. Nothing is kept between connections, so new credentials count from the next one.
-pub async fn connect(target: &Target) -> Result<Box<dyn Engine>, Problem> {
-    connect_in(target, &Scope::default()).await
-}
-
-/// The same, for a part of the database.
-pub async fn connect_in(target: &Target, scope: &Scope) -> Result<Box<dyn Engine>, Problem> {
+/// Logs in for a part of the database. Nothing is kept between connections, so new credentials count from the next one.
+pub async fn connect(target: &Target, scope: &Scope) -> Result<Box<dyn Engine>, Problem> {
     Ok(match target.dialect {
         Dialect::Postgres => Box::new(Postgres::connect(target, scope).await?),
         Dialect::ClickHouse => Box::new(ClickHouse::connect(target).await?),

@@ -10,11 +10,10 @@ use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::key::Project;
-use bko_farm_core::{lifecycle, queue};
+use bko_farm_core::queue;
 use bko_testkit::server::{self, REPO, Server};
 use bko_testkit::{Cluster, Late, eventually, repetitions};
 use futures::TryStreamExt;
-use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, PostParams, WatchEvent, WatchParams};
@@ -102,7 +101,11 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
     let sets = Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
     let started = first(sets.clone(), keys, |set| set.spec.as_ref().unwrap().replicas == Some(1)).await?;
     let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
-    let ready = first(pods, keys, |pod| lifecycle::ready_for(pod, Timestamp::now()).is_some()).await?;
+    let is_ready = |pod: &Pod| {
+        let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    };
+    let ready = first(pods, keys, is_ready).await?;
 
     let held = Instant::now();
     // Three matrices arrive job by job, and a single job comes last.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
-use bko_farm_core::health::PROVISIONING;
 use bko_farm_core::names::LEASE;
+use bko_farm_core::settings::Settings;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use bko_testkit::{Cluster, ROOT, executable, in_time};
 use jiff::Timestamp;
@@ -71,7 +71,7 @@ pub(crate) async fn a_volume_is_waited_for_as_long_as_it_is_set(cluster: Arc<Clu
     volume_fails(&cluster, &farm, "FailedMount", "the disk is not formatted yet").await?;
     let troubled = |p: &BuildProject| reason(p, "Progressing") == "VolumeNotMounted";
     server::until(&cluster, &farm.namespace, KEY, "waiting for its volume", troubled).await?;
-    tokio::time::sleep(PROVISIONING + Duration::from_secs(2)).await;
+    tokio::time::sleep(Settings::default().volume_wait + Duration::from_secs(2)).await;
     let project = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace).get(KEY).await?;
     ensure!(troubled(&project) && phase(&project) != Some(Phase::Failed), "{:?}", project.status);
     patient.kill().await?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_farm_core::recycle::SETTLED;
+use bko_farm_core::settings::Settings;
 use bko_testkit::host::{Farm, Who};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -18,7 +18,7 @@ pub(crate) async fn a_daemon_is_judged_no_sooner_than_it_is_set(machine: Arc<Mac
     farm.build(&routed.endpoint, "timers").await?;
     farm.complete(&routed)?;
     let before = farm.daemons();
-    tokio::time::sleep(SETTLED + Duration::from_secs(3)).await;
+    tokio::time::sleep(Settings::default().memory_settle + Duration::from_secs(3)).await;
     ensure!(farm.daemons() == before && !farm.said().contains("above --max-idle-memory"), "{}", farm.said());
 
     let (pid, _) = before.first().context("no daemon")?;

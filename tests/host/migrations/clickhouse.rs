@@ -35,7 +35,7 @@ pub(crate) async fn a_host_that_is_down_is_waited_for(mut one: Database) -> Resu
     // The server waits 20 s for the hosts. The rest is for its answer to arrive on a busy machine.
     wanted[1].timeout = Duration::from_secs(80);
     one.expect(&wanted, "WaitingForHosts", "192.168.64.2:9002 has not run the statement").await?;
-    ensure!(!connect(&one.target).await?.hosts().await?[1].reachable);
+    ensure!(!connect(&one.target, &bko_sql::Scope::default()).await?.hosts().await?[1].reachable);
     second.start_again().await?;
     one.apply(&wanted).await?;
     ensure!(second.sql_in(&name, "EXISTS TABLE b").await? == "1");
@@ -68,7 +68,7 @@ async fn the_other_host_takes_over(like: &Database, second: &ClickHouse, on_both
 async fn a_later_replica_lacks_them(mut database: Database) -> Result<()> {
     let _third = ClickHouse::start_with("", &member(3)).await?;
     database.target.cluster = Some("c3".into());
-    let hosts = connect(&database.target).await?.hosts().await?;
+    let hosts = connect(&database.target, &bko_sql::Scope::default()).await?.hosts().await?;
     ensure!(hosts.iter().map(|host| host.lacks.join(" ")).eq(["", "", "a b"]), "{hosts:?}");
     Ok(())
 }
@@ -188,7 +188,10 @@ pub(crate) async fn a_setting_holds_for_its_file_also_after_a_stop(database: Dat
 
 pub(crate) async fn a_look_lists_no_tables_and_knows_its_own_lock(database: Database) -> Result<()> {
     let ((proxy, proxied), options) = (database.proxied().await?, &database.options);
-    let (mut first, mut second) = (connect(&database.target).await?, connect(&proxied.target).await?);
+    let (mut first, mut second) = (
+        connect(&database.target, &bko_sql::Scope::default()).await?,
+        connect(&proxied.target, &bko_sql::Scope::default()).await?,
+    );
     ensure!(first.acquire(1, options).await?);
     first.look().await?;
     ensure!(second.acquire(2, options).await?);

@@ -18,16 +18,17 @@ pub(crate) async fn two_clusters_run_each_statement_once(east: Database) -> Resu
     };
     tokio::try_join!(release(&east, 20), release(&west, 30))?;
     ensure!(east.count("t").await? == 50 && east.count("(SELECT DISTINCT v FROM t) AS d").await? == 50);
-    let before = connect(&east.target).await?.read().await?;
+    let before = connect(&east.target, &bko_sql::Scope::default()).await?.read().await?;
     west.apply(&wanted).await?;
-    let after = connect(&west.target).await?.read().await?;
+    let after = connect(&west.target, &bko_sql::Scope::default()).await?.read().await?;
     ensure!(before.lock == after.lock && before.ledger == after.ledger && after.lock.until.is_none());
     Ok(())
 }
 
 /// Eight connections, spread over the targets, ask for each epoch at once.
 pub(crate) async fn contend(targets: &[&Target], rounds: usize) -> Result<()> {
-    let mut engines = try_join_all(targets.iter().cycle().take(8).map(|target| connect(target))).await?;
+    let scope = bko_sql::Scope::default();
+    let mut engines = try_join_all(targets.iter().cycle().take(8).map(|target| connect(target, &scope))).await?;
     try_join_all(engines.iter_mut().map(|engine| engine.read())).await?;
     let (first, options) = (engines[0].read().await?.lock.epoch + 1, Options::new("rival"));
     for epoch in (first..).take(rounds) {
@@ -42,7 +43,7 @@ pub(crate) async fn contend(targets: &[&Target], rounds: usize) -> Result<()> {
 pub(crate) async fn one_of_eight_wins_the_lock(database: Database) -> Result<()> {
     contend(&[&database.target], repetitions(100)).await?;
     let options = Options { lock_ttl: std::time::Duration::from_secs(3600), ..Options::new("rival") };
-    ensure!(connect(&database.target).await?.acquire(101, &options).await?);
+    ensure!(connect(&database.target, &bko_sql::Scope::default()).await?.acquire(101, &options).await?);
     database.expect(&database.wanted(&inserts(1)), "LockHeld", "(epoch 101) is held by \"rival\" since 20").await
 }
 

@@ -6,7 +6,7 @@ use crate::migrations::support::Database;
 
 /// Each table that holds migrations back, with its keeper and how many rows were read.
 async fn found(database: &Database) -> Result<Vec<String>> {
-    let mut engine = bko_sql::connect_in(&database.target, &database.scope).await?;
+    let mut engine = bko_sql::connect(&database.target, &database.scope).await?;
     let mut lines = Vec::new();
     for trace in bko_sql::traces(&mut *engine).await? {
         let rows = trace.rows.map_or("unreadable".to_owned(), |rows| rows.len().to_string());

@@ -56,7 +56,7 @@ pub(crate) async fn default_grants_do_not_open_the_ledger(database: Database) ->
 }
 
 pub(crate) async fn another_tool_s_table_is_read(database: Database) -> Result<()> {
-    let mut engine = bko_sql::connect(&database.target).await?;
+    let mut engine = bko_sql::connect(&database.target, &bko_sql::Scope::default()).await?;
     ensure!(engine.rows("schema_migrations").await?.is_none() && engine.rows("no'such.\"ta`ble").await?.is_none());
     if database.clickhouse().is_some() {
         database

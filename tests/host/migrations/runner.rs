@@ -47,7 +47,7 @@ pub(crate) fn main() -> Option<ExitCode> {
     let target = target(dialect, port.parse().unwrap(), database, password);
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
         loop {
-            let mut engine = bko_sql::connect(&target).await.unwrap();
+            let mut engine = bko_sql::connect(&target, &bko_sql::Scope::default()).await.unwrap();
             let report = bko_sql::migrate(&mut *engine, &wanted, &options, &mut |_| ControlFlow::Continue(())).await;
             let report = report.unwrap();
             match report.retry_after {

@@ -149,7 +149,7 @@ impl Database {
     }
 
     pub(crate) async fn pass(&self, wanted: &[Migration]) -> Result<Report, Problem> {
-        let mut engine = bko_sql::connect_in(&self.target, &self.scope).await?;
+        let mut engine = bko_sql::connect(&self.target, &self.scope).await?;
         bko_sql::migrate(&mut *engine, wanted, &self.options, &mut |_| ControlFlow::Continue(())).await
     }
 
@@ -182,7 +182,7 @@ impl Database {
     }
 
     pub(crate) async fn resolve(&self, migration: &mut Migration, applied: bool) -> Result<()> {
-        let ledger = bko_sql::connect(&self.target).await?.read().await?.ledger;
+        let ledger = bko_sql::connect(&self.target, &Scope::default()).await?.read().await?.ledger;
         let query_id = ledger.get(migration.order).context("no row")?.detail.query_id.clone();
         migration.decision = Some(Decision {
             verb: Verb::Resolve { query_id, applied },

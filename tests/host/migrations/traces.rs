@@ -44,7 +44,12 @@ pub(crate) async fn the_model_answers_as_the_server_does(database: Database) -> 
     (state.postgres, state.query_log) = (postgres, database.kind == Kind::Old);
     let (state, mut clients) = (Arc::new(Mutex::new(state)), Vec::new());
     for _ in 0..3 {
-        clients.push((connect(&database.target).await?, model::Connection::new(&state), 0, 0));
+        clients.push((
+            connect(&database.target, &bko_sql::Scope::default()).await?,
+            model::Connection::new(&state),
+            0,
+            0,
+        ));
     }
     let (mut random, mut latest, mut sent) = (fastrand::Rng::with_seed(7), 0, None);
     for step in 0..repetitions(600) {

@@ -119,7 +119,5 @@ fn a_secret_that_is_missing_is_fatal_unless_it_is_optional() {
         secrets,
         [(true, "buildkit-builds/buildkit-client-certs"), (true, "buildkit-builds/buildkit-daemon-certs")]
     );
-    assert!(
-        gaps[0].hint.contains("kubectl --namespace buildkit-builds create secret generic buildkit-client-certs")
-    );
+    assert!(gaps[0].hint.contains("kubectl --namespace buildkit-builds create secret generic buildkit-client-certs"));
 }

@@ -24,7 +24,7 @@ const SPARE_DESCRIPTORS: &str = "CHILD_GATEWAY_SPARE_DESCRIPTORS";
 /// A gateway with two loops and no limits, until its standard input ends.
 #[expect(clippy::print_stdout, reason = "the parent reads the address")]
 async fn serve_as_the_child(daemon: &str) {
-    bko_engine::telemetry::start("warn", bko_engine::telemetry::LogFormat::Text);
+    bko_engine::telemetry::start("warn", bko_engine::telemetry::LogFormat::Text, std::io::stderr);
     let limits = Limits { unidentified: 0, ..Limits::default() };
     let farm = Farm::start(Config { loops: NonZeroU16::new(2), ..limited(limits) }).await;
     farm.list(DAEMON, &[daemon.parse().unwrap()]);

@@ -51,7 +51,7 @@ impl Api {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let config = route::Config { source_rate: RateLimit::new(0.001, 1).unwrap(), ..tokens() };
-        let router = Router::new(config, Arc::new(Memory::ready()), Metrics::default());
+        let router = Router::new(config, Arc::new(Memory::ready()), Metrics::default(), None);
         let listener = Relayed { listener, key: key("ours").unwrap() };
         let timeouts = Timeouts { header: Duration::from_secs(60), ..Timeouts::new(Duration::ZERO) };
         let bounds = Bounds::new("api", timeouts, connections);

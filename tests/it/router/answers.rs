@@ -19,7 +19,7 @@ use super::{SHOP, SHOP_KEY, Server, call, open, post, tokens};
 const BEARER: (&str, &str) = ("Authorization", "Bearer s3cret");
 
 fn router(config: Config, memory: &Arc<Memory>) -> Router {
-    Router::new(config, memory.clone(), Metrics::default())
+    Router::new(config, memory.clone(), Metrics::default(), None)
 }
 
 fn unavailable() -> ProvisionError {
@@ -194,7 +194,7 @@ async fn a_release_needs_an_identity_or_the_id_of_a_live_build() {
 async fn metrics_tell_warm_cold_untrusted_and_error() {
     let memory = Arc::new(Memory::ready());
     let mut registry = Registry::default();
-    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry));
+    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry), None);
     post(&router, "/route", SHOP).await;
     post(&router, "/route", SHOP).await;
     post(&router, "/route", r#"{"repo":"https://github.com/acme/shop","arch":"amd64","untrusted":true}"#).await;
@@ -227,7 +227,7 @@ async fn metrics_tell_warm_cold_untrusted_and_error() {
 async fn a_renewal_counts_as_a_route_only_if_its_build_is_not_in_flight() {
     let memory = Arc::new(Memory::ready());
     let mut registry = Registry::default();
-    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry));
+    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry), None);
     let first = post(&router, "/route", SHOP).await.json();
     for (id, status) in [(first["buildId"].as_str().unwrap(), 200), ("0123456789abcdef", 200), ("x", 400)] {
         let body = format!(r#"{{"repo":"https://github.com/acme/shop","arch":"amd64","renews":"{id}"}}"#);
@@ -313,7 +313,7 @@ async fn refusals_of_strangers_are_counted_and_told_now_and_then() {
     let _capture = log.capture();
     let mut registry = Registry::default();
     let memory = Arc::new(Memory::ready());
-    let router = Router::new(tokens(), memory, Metrics::register(&mut registry));
+    let router = Router::new(tokens(), memory, Metrics::register(&mut registry), None);
     let guess = [("Authorization", "Bearer guess")];
     for _ in 0..2000 {
         assert_eq!(post(&router, "/route", SHOP).await.status, StatusCode::UNAUTHORIZED);
@@ -404,7 +404,7 @@ fn a_rate_that_is_none_does_not_start() {
 #[tokio::test]
 async fn answers_name_their_pages_only_where_there_is_a_dashboard_and_never_by_the_id_that_releases() {
     let memory = Arc::new(Memory::ready());
-    let linking = Router::with_dashboard(open(), memory.clone(), Metrics::default(), Some("https://c.example".into()));
+    let linking = Router::new(open(), memory.clone(), Metrics::default(), Some("https://c.example".into()));
     let ask = async |router: &Router, path: &str| {
         serde_json::from_str::<serde_json::Value>(&post(router, path, SHOP).await.body).unwrap()
     };

@@ -40,7 +40,7 @@ async fn a_client_that_leaves_during_the_registration_leaves_no_entry() {
     let memory = Arc::new(Memory::new());
     memory.hold(Step::Begin);
     let mut registry = Registry::default();
-    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry));
+    let router = Router::new(open(), memory.clone(), Metrics::register(&mut registry), None);
     let route = tokio::spawn({
         let router = router.clone();
         async move { post(&router, "/route", SHOP).await }
@@ -64,7 +64,7 @@ async fn an_entry_that_may_have_been_persisted_is_released_and_a_refused_one_is_
         let memory = Arc::new(Memory::ready());
         let fault = std::sync::Mutex::new(Some(fault));
         memory.fail(Step::Begin, move || fault.lock().unwrap().take().unwrap());
-        let router = Router::new(open(), memory.clone(), Metrics::default());
+        let router = Router::new(open(), memory.clone(), Metrics::default(), None);
         assert_ne!(post(&router, "/route", SHOP).await.status, StatusCode::OK);
         router.releases().close();
         router.releases().wait().await;
@@ -75,7 +75,7 @@ async fn an_entry_that_may_have_been_persisted_is_released_and_a_refused_one_is_
 #[tokio::test]
 async fn a_completion_goes_on_when_its_client_leaves() {
     let memory = Arc::new(Memory::ready());
-    let router = Router::new(open(), memory.clone(), Metrics::default());
+    let router = Router::new(open(), memory.clone(), Metrics::default(), None);
     post(&router, "/route", SHOP).await;
     memory.hold(Step::End);
     let complete = tokio::spawn({
@@ -94,8 +94,12 @@ async fn a_store_that_hangs_is_a_503_within_the_budget() {
     for step in [Step::Ensure, Step::Begin] {
         let memory = Arc::new(Memory::ready());
         memory.hold(step);
-        let router =
-            Router::new(Config { route_wait: Duration::from_secs(7), ..open() }, memory.clone(), Metrics::default());
+        let router = Router::new(
+            Config { route_wait: Duration::from_secs(7), ..open() },
+            memory.clone(),
+            Metrics::default(),
+            None,
+        );
         let began = tokio::time::Instant::now();
         let got = post(&router, "/route", SHOP).await;
         assert_eq!(got.status, StatusCode::SERVICE_UNAVAILABLE, "{}", got.body);
@@ -111,7 +115,7 @@ async fn a_store_that_hangs_is_a_503_within_the_budget() {
 #[tokio::test]
 async fn two_thousand_routes_at_once_get_as_many_builds() {
     let memory = Arc::new(Memory::ready());
-    let router = Router::new(open(), memory.clone(), Metrics::default());
+    let router = Router::new(open(), memory.clone(), Metrics::default(), None);
     let mut routes = JoinSet::new();
     for _ in 0..2000 {
         let router = router.clone();
@@ -132,7 +136,7 @@ async fn two_thousand_routes_at_once_get_as_many_builds() {
 
 fn impatient(memory: &Arc<Memory>) -> Router {
     let config = Config { route_wait: Duration::from_secs(10), ..open() };
-    Router::new(config, memory.clone(), Metrics::default())
+    Router::new(config, memory.clone(), Metrics::default(), None)
 }
 
 #[tokio::test(start_paused = true)]

@@ -46,7 +46,7 @@ impl Api {
         let stop = CancellationToken::new();
         tokio::spawn(auth.clone().keep_fresh(stop.clone()));
         let memory = Arc::new(Memory::ready());
-        let router = Router::new(Config { auth, ..config }, memory.clone(), Metrics::default());
+        let router = Router::new(Config { auth, ..config }, memory.clone(), Metrics::default(), None);
         Self { router, memory, issuers, _stop: stop.drop_guard() }
     }
 

@@ -25,7 +25,7 @@ const DOCUMENTED: [(&str, &[&str]); 7] = [
 ];
 
 fn router(config: Config, memory: &Arc<Memory>) -> Router {
-    Router::new(config, memory.clone(), Metrics::default())
+    Router::new(config, memory.clone(), Metrics::default(), None)
 }
 
 async fn document(router: &Router) -> Value {

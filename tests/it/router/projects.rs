@@ -19,7 +19,7 @@ fn keys(page: &Value) -> Vec<&str> {
 /// Seven projects of three repositories, one of them twice.
 async fn farm() -> (Router, Arc<Memory>) {
     let memory = Arc::new(Memory::ready());
-    let router = Router::new(open(), memory.clone(), Metrics::default());
+    let router = Router::new(open(), memory.clone(), Metrics::default(), None);
     for (repo, name) in
         [("shop", ""), ("shop", "web"), ("blog", ""), ("blog", "a"), ("blog", "b"), ("blog", "c"), ("docs", "")]
     {
@@ -97,7 +97,7 @@ async fn what_cannot_be_meant_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn one_project_shows_how_many_builds_it_has_and_never_which() {
     let memory = Arc::new(Memory::ready());
-    let router = Router::new(open(), memory.clone(), Metrics::default());
+    let router = Router::new(open(), memory.clone(), Metrics::default(), None);
     assert_eq!(get(&router, &format!("/projects/{SHOP_KEY}")).await.body, "no such project\n");
     let routed = post(&router, "/route", SHOP).await.json();
     let shown = get(&router, &format!("/projects/{SHOP_KEY}")).await;
@@ -119,7 +119,7 @@ async fn one_project_shows_how_many_builds_it_has_and_never_which() {
 #[tokio::test(start_paused = true)]
 async fn prewarming_again_changes_nothing_and_the_state_can_be_read() {
     let memory = Arc::new(Memory::new());
-    let router = Router::new(open(), memory.clone(), Metrics::default());
+    let router = Router::new(open(), memory.clone(), Metrics::default(), None);
     let endpoint = format!("tcp://buildkitd-{SHOP_KEY}.buildkit-builds.svc:1234");
     for ready in [false, false, true, true] {
         if ready {
@@ -140,7 +140,7 @@ async fn prewarming_again_changes_nothing_and_the_state_can_be_read() {
 async fn reading_needs_an_identity_and_counts() {
     let memory = Arc::new(Memory::ready());
     let rate = RateLimit::new(0.001, 2).unwrap();
-    let router = Router::new(Config { rate, ..tokens() }, memory, Metrics::default());
+    let router = Router::new(Config { rate, ..tokens() }, memory, Metrics::default(), None);
     let bearer = ("Authorization", "Bearer s3cret");
     for path in ["/projects", "/projects/p41bd34a2227aca39"] {
         let refused = get(&router, path).await;

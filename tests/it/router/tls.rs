@@ -7,7 +7,8 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_engine::runtime::tls::{Certificate, Files};
-use bko_farm::route::{Metrics, Router, Timeouts, run};
+use bko_farm::route::{Metrics, Router, run};
+use bko_runtime::http::Bounds;
 use rcgen::ExtendedKeyUsagePurpose;
 use tokio::net::TcpListener;
 use tokio::process::Command;
@@ -26,8 +27,14 @@ async fn listener(authority: &Authority, folder: &std::path::Path) -> (SocketAdd
     let acceptor = Certificate::read(files).unwrap().acceptor().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, shutdown) = (listener.local_addr().unwrap(), CancellationToken::new());
-    let router = Router::new(tokens(), Arc::new(Memory::ready()), Metrics::default());
-    tokio::spawn(run(listener, router, Timeouts::new(Duration::from_secs(5)), Some(acceptor), shutdown.clone()));
+    let router = Router::new(tokens(), Arc::new(Memory::ready()), Metrics::default(), None);
+    tokio::spawn(run(
+        listener,
+        router,
+        Bounds::api(Duration::from_secs(5), Bounds::API),
+        Some(acceptor),
+        shutdown.clone(),
+    ));
     (address, shutdown)
 }
 

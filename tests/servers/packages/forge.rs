@@ -18,7 +18,7 @@ fn status(state: State, description: &str) -> Status {
 }
 
 async fn checks(repository: &Repository, commit: &str) -> Vec<String> {
-    let checks = repository.checks(commit).await.unwrap();
+    let checks = repository.checks(commit, |_| true).await.unwrap();
     checks.iter().map(|check| format!("{} {:?}", check.name, check.state)).collect()
 }
 

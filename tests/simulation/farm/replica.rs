@@ -77,7 +77,7 @@ impl Replica {
             trusted_proxies: TrustedProxies::default(),
             max_conns: 0,
         };
-        let router = Router::new(config, Arc::new(farm), route::Metrics::default());
+        let router = Router::new(config, Arc::new(farm), route::Metrics::default(), None);
         let ((sender, elected), (relay, leading)) = (watch::channel(false), watch::channel(false));
         tokio::spawn(tell(elected, relay, observe));
         let lease = lease::Config { namespace: "buildkit-operator".into(), name: "leader".into(), identity, clock };

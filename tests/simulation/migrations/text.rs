@@ -75,7 +75,12 @@ fn bad_text_is_refused_with_place_and_remedy() {
         let problem = Script::parse(dialect, text).unwrap_err();
         assert!(problem.reason == reason && problem.message.contains(part), "{text:.80}: {problem:?}");
     }
-    let problem = Script::from_statements(Postgres, &["SELECT 1".into(), "SELECT 1; SELECT 2".into()]).unwrap_err();
+    let problem = Script::from_statements(
+        Postgres,
+        &["SELECT 1".into(), "SELECT 1; SELECT 2".into()],
+        bko_sql_core::Style::default(),
+    )
+    .unwrap_err();
     assert_eq!(problem.message, "statements[1]: expected one statement, got 2");
 }
 

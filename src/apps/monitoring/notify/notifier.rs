@@ -21,18 +21,13 @@ pub struct Notifier {
 }
 
 impl Notifier {
-    /// Reports faults until it is dropped. Only the leader may run it.
-    pub async fn run(&self, server: &Server) {
-        term::run(&self.attempts, server, &|| true, None).await;
-    }
-
     /// Reports faults whenever the controller's Lease names this process, until it is dropped.
     ///
     /// That includes the time in which the Lease has expired and nobody else has taken it. With a full disk, the API
     /// server stores no renewal and the controller steps down, which is just when a message is needed.
-    pub async fn run_as_lease_holder(&self, server: &Server, tokens: &TokenExpiry) {
+    pub async fn run(&self, server: &Server, tokens: &TokenExpiry) {
         let Some(candidate) = &server.candidate else {
-            return term::run(&self.attempts, server, &|| true, Some(tokens)).await;
+            return term::run(&self.attempts, server, &|| true, tokens).await;
         };
         let leases = Cache::<Lease>::new(Source { name: Some(MANAGER), ..Source::of::<Lease>() });
         let own = || {
@@ -45,7 +40,7 @@ impl Notifier {
                 until(|| own().is_some()).await;
                 tokio::select! {
                     () = until(|| own().is_none()) => {}
-                    () = term::run(&self.attempts, server, &is_renewed, Some(tokens)) => {}
+                    () = term::run(&self.attempts, server, &is_renewed, tokens) => {}
                 }
             }
         };

@@ -49,7 +49,7 @@ pub(crate) async fn run(
     attempts: &Attempts,
     server: &Server,
     is_renewed: &(dyn Fn() -> bool + Sync),
-    tokens: Option<&TokenExpiry>,
+    tokens: &TokenExpiry,
 ) {
     let (requests, state) = (Requests::new(server.client.clone(), NAME), Mutex::<Watches>::default());
     let (store, receivers) = (Store::new(&requests), Cache::new(Source { name: Some(NAME), ..Source::of::<Secret>() }));
@@ -86,7 +86,7 @@ struct Term<'a> {
     attempts: &'a Attempts,
     server: &'a Server,
     is_renewed: &'a (dyn Fn() -> bool + Sync),
-    tokens: Option<&'a TokenExpiry>,
+    tokens: &'a TokenExpiry,
     requests: Requests,
     receivers: Cache<Receivers>,
     store: Store,
@@ -144,10 +144,8 @@ impl Term<'_> {
         let check_tokens = async {
             until(|| lock(&state).is_filled).await;
             loop {
-                if let Some(lookup) = self.tokens {
-                    let sights = tokens::check(&self.requests, &world.apps.all(), lookup, clock.now()).await;
-                    *lock(&world.tokens) = Some(sights);
-                }
+                let sights = tokens::check(&self.requests, &world.apps.all(), self.tokens, clock.now()).await;
+                *lock(&world.tokens) = Some(sights);
                 sleep(tokens::INTERVAL).await;
             }
         };

@@ -60,18 +60,13 @@ pub(crate) fn check_all(contents: &Contents, files: &Files, report: &mut Report)
     let settings = contents.transform.spec.migrations.as_ref();
     for of_store in contents.migrations.chunk_by(|a, b| a.store == b.store) {
         for (index, migration) in of_store.iter().enumerate() {
-            check_with(migration, settings, &files[&migration.path], index == 0, report);
+            check(migration, settings, &files[&migration.path], index == 0, report);
         }
     }
 }
 
-/// Adds the faults and warnings of one file.
-pub fn check(migration: &Migration, bytes: &[u8], report: &mut Report) {
-    check_with(migration, None, bytes, true, report);
-}
-
-/// What holds for a whole store is said only of its first file.
-fn check_with(
+/// Adds the faults and warnings of one file. Those about a whole store are added only for its first file.
+fn check(
     migration: &Migration,
     settings: Option<&MigrationSettings>,
     bytes: &[u8],

@@ -37,11 +37,6 @@ impl Variables {
         self.0.insert(store_variable(store), connection);
     }
 
-    /// Adds a store of which only the DSN is known.
-    pub fn insert(&mut self, store: &str, connector: &str, dsn: String) {
-        self.add(store, Connection { connector: connector.to_owned(), dsn, ca: None, http_port: None });
-    }
-
     /// The Secret for the PackageDeployment of this name and UID; none without stores.
     ///
     /// Its name changes with its data, which rolls a Deployment. Everybody who reads pods sees that name. The key keeps

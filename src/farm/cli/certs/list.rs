@@ -62,7 +62,7 @@ mod tests {
     }
 
     fn table(gone: &[&str], now: &str) -> String {
-        let mut specs = declared("builds", "operator").unwrap_or_else(|_| panic!("declarations are sound"));
+        let mut specs = declared("builds", "operator", false).unwrap_or_else(|_| panic!("declarations are sound"));
         // As long as the two that are always there.
         specs.retain(|spec| spec.name != "api");
         let mut named = specs.clone();

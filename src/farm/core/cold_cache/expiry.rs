@@ -2,8 +2,7 @@
 //!
 //! In: the bucket's lifecycle configuration as XML. Out: the one to write, if it differs. IO: none.
 
-pub use bko_base::bucket_rules::NoConfiguration;
-use bko_base::bucket_rules::{self, Rule};
+use bko_base::bucket_rules::{self, NoConfiguration, Rule};
 use roxmltree::Document;
 
 /// A manifest whose blobs are gone fails builds, so blobs outlive manifests. An export refreshes only blobs older

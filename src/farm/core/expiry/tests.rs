@@ -51,7 +51,13 @@ impl Farm {
     }
 
     fn plan(&self, day: i64) -> Plan {
-        decide(&Vec::from_iter(&self.projects), &Vec::from_iter(&self.claims), &self.settings, at(day * DAY))
+        decide(
+            &Vec::from_iter(&self.projects),
+            &Vec::from_iter(&self.claims),
+            &self.settings,
+            self.settings.expiry.unused_for,
+            at(day * DAY),
+        )
     }
 
     /// The verdicts in the order of the keys.

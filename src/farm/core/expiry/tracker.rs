@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Cache, Plan, Verdict, decide_with};
+use super::{Cache, Plan, Verdict, decide};
 use crate::api::BuildProject;
 use crate::cached::CachedClaim;
 use crate::future_times::TOLERANCE;
@@ -54,7 +54,7 @@ impl Tracker {
     ) -> Check {
         let policy = &settings.expiry;
         let max_age = policy.unused_for.map(|max_age| max_age.saturating_add(self.jumped(now, uptime, max_age)));
-        let plan = decide_with(projects, claims, settings, max_age, now);
+        let plan = decide(projects, claims, settings, max_age, now);
         let unused = plan.caches.iter().filter(|cache| cache.verdict == Verdict::Unused).count();
         let is_suspicious = unused >= MANY && unused * 2 > plan.caches.len();
         let long_grace = policy.unused_for.unwrap_or_default().min(LONG_GRACE).max(policy.grace);

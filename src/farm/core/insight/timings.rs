@@ -25,8 +25,7 @@ pub struct Timings {
     /// The end and the duration of recent runs, oldest first, by the step's key.
     #[serde(flatten)]
     runs: BTreeMap<String, Vec<(i64, i64)>>,
-    /// When each lineage first succeeded, and its hash; the most recently used is last. It has the shape of a step's
-    /// runs, so that earlier releases can read the file after a rollback.
+    /// When each lineage first succeeded, and its hash; the most recently used is last.
     #[serde(rename = "lineages.v1", default, skip_serializing_if = "Vec::is_empty")]
     lineages: Vec<(i64, i64)>,
 }

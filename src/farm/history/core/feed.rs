@@ -41,7 +41,5 @@ pub trait Feed: Send + Sync {
     async fn log(&self, reference: &str, from: u32) -> Result<Vec<Line>, String>;
 
     /// Removes the log of a build that has ended, from the spool and from BuildKit's own history.
-    async fn erase(&self, _reference: &str) -> Result<(), String> {
-        Err("this feed cannot erase a log".to_owned())
-    }
+    async fn erase(&self, reference: &str) -> Result<(), String>;
 }

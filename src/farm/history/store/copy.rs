@@ -18,7 +18,7 @@ fn open(file: &Path) -> Result<Connection> {
 
 /// Writes the store in `folder`, as it is at one moment, into an empty file. Its writer goes on meanwhile.
 pub fn copy(folder: &Path, into: &Path) -> Result<()> {
-    let target = into.to_str().ok_or_else(|| Error::Invalid(format!("{into:?} is not UTF-8")))?;
+    let target = into.to_str().ok_or_else(|| Error::invalid(format!("{into:?} is not UTF-8")))?;
     let copied = open(&folder.join(FILES[0]))?.execute("VACUUM INTO ?", [target]).map_err(Error::from);
     match copied {
         Err(Error::Full) => {

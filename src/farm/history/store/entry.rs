@@ -55,7 +55,7 @@ impl Entry {
         let Report { mut summary, mut steps } = report;
         if key.is_empty() || summary.reference.len() > LONGEST_REFERENCE {
             let why = format!("a build of {key:?} needs a key, and a reference of at most {LONGEST_REFERENCE} bytes");
-            return Err(Error::Invalid(why));
+            return Err(Error::invalid(why));
         }
         origin.waited_ms = origin.waited_ms.filter(is_duration);
         bound_summary(&mut summary, origin.waited_ms, now);

@@ -12,11 +12,8 @@ pub(super) type Result<T> = std::result::Result<T, Error>;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// What it was given makes no sense.
-    #[error("{0}")]
-    Invalid(String),
-    /// The same, with a hint.
     #[error("{}", .0.line())]
-    Wrong(Problem),
+    Invalid(Problem),
     /// A later release has written the file.
     #[error("{}", self.problem().line())]
     Newer {
@@ -37,16 +34,19 @@ pub enum Error {
 }
 
 impl Error {
+    pub(super) fn invalid(what: impl std::fmt::Display) -> Self {
+        Self::Invalid(Problem::new(Reason::Invalid, what))
+    }
+
     pub(super) fn wrong(what: String, hint: impl Into<String>) -> Self {
-        Self::Wrong(Problem::new(Reason::Invalid, what).hint(hint))
+        Self::Invalid(Problem::new(Reason::Invalid, what).hint(hint))
     }
 
     /// As the API tells it.
     pub(crate) fn problem(&self) -> Problem {
         let unavailable = |what: &str| Problem::new(Reason::Unavailable, what);
         match self {
-            Self::Invalid(what) => Problem::new(Reason::Invalid, what),
-            Self::Wrong(problem) => problem.clone(),
+            Self::Invalid(problem) => problem.clone(),
             Self::Newer { path, found } => {
                 unavailable(&format!("the history {path:?} has format {found}, which was written by a newer release"))
                     .hint("upgrade bko-install, or move the file away")

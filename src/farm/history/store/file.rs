@@ -124,7 +124,7 @@ impl Database {
                 Reason::Unavailable,
                 "the log was erased, but remains in the history's file while another process reads that file",
             );
-            return Err(Error::Wrong(
+            return Err(Error::Invalid(
                 held.hint("a backup may be running; erase the log again when the backup has finished"),
             ));
         }

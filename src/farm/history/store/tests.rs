@@ -90,11 +90,11 @@ impl Fixture {
     }
 
     async fn ask<T: DeserializeOwned>(&self, question: Question) -> T {
-        bko_base::json::from_slice(&self.store.answer(question).await.unwrap()).unwrap()
+        bko_base::json::from_slice(&self.store.ask(question).await.unwrap()).unwrap()
     }
 
     async fn refusal(&self, question: Question) -> String {
-        match self.store.answer(question).await {
+        match self.store.ask(question).await {
             Err(error @ Error::Invalid(_)) => error.to_string(),
             other => panic!("{other:?}"),
         }

@@ -115,7 +115,7 @@ impl Writer {
         if row.status == Status::Running {
             let runs = Problem::new(Reason::Refused, "the build is still running")
                 .hint("cancel the build, or wait until it has finished");
-            return Err(Error::Wrong(runs));
+            return Err(Error::Invalid(runs));
         }
         database.wipe(|db| erased::add(db, &row.key, &summary.reference, database.now()))?;
         Ok(Some(row.key))

@@ -54,7 +54,7 @@ async fn empty(control: &Control, key: &ProjectKey) -> Result<Json<Pruned>, Cont
             return control.remove_cache(key).await;
         }
         let daemon = core.client(key.as_str()).map_err(ControlRefusal::Failed)?;
-        match core.disk.with_reserve(|| daemon.prune(None, PRUNE)).await {
+        match core.disk.with_reserve(|| daemon.prune(None, 0, PRUNE)).await {
             Ok(pruned) => return Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false })),
             Err(error) if error.lacks_room() => return control.remove_idle(key).await,
             // A snapshot, a copy, or a daemon that starts or ends holds the cache.

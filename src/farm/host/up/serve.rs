@@ -82,8 +82,7 @@ pub(super) async fn serve(
     let dashboard =
         dashboard.and_then(|it| dashboard::start(it, history.backend(&info), (&layout, &info), &tasks, &closing));
     let info = Info { dashboard: dashboard.as_ref().map(Dashboard::url), ..info };
-    let router =
-        Router::with_dashboard(route, farm.clone(), route::Metrics::register(&mut registry), info.dashboard.clone());
+    let router = Router::new(route, farm.clone(), route::Metrics::register(&mut registry), info.dashboard.clone());
     router.use_bucket(&core.settings, &crate::bucket::authorities(), &tasks, &closing);
     api_over_tls(&core, &router, bounds.clone(), &tasks, &closing).await?;
     if let Some(api) = api {

@@ -8,7 +8,7 @@ use bko_engine::cli::exit::Failure;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::declared_with;
+use super::declared;
 use crate::ops::secrets;
 
 const INSIGHT: &str = "insight";
@@ -48,7 +48,7 @@ pub struct Facts {
 
 /// All declared certificates, the authority first.
 pub async fn list(client: &kube::Client, namespace: &str, operator_namespace: &str) -> Result<Vec<Row>, Failure> {
-    let mut specs = declared_with(namespace, operator_namespace, true)?;
+    let mut specs = declared(namespace, operator_namespace, true)?;
     let mut live = LiveSecrets::new();
     for spec in &specs {
         if let Some(secret) = secrets::get(client, &spec.namespace, &spec.secret).await? {
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn insight_s_certificate_is_listed_but_never_exported_as_the_client_s() {
         let has_it = |has_insight| {
-            let specs = declared_with("builds", "operator", has_insight).ok();
+            let specs = declared("builds", "operator", has_insight).ok();
             specs.map(|specs| specs.iter().any(|spec| spec.name == INSIGHT))
         };
         assert_eq!([true, false].map(has_it), [Some(true), Some(false)]);

@@ -306,7 +306,13 @@ mod tests {
             counts: Counts::default(),
             objects: Vec::new(),
         });
-        let record = Record { format: FORMAT, run: run(VERSION), inventory: Vec::new(), history: history.collect(), certificate_ends: BTreeMap::new() };
+        let record = Record {
+            format: FORMAT,
+            run: run(VERSION),
+            inventory: Vec::new(),
+            history: history.collect(),
+            certificate_ends: BTreeMap::new(),
+        };
         let refused = Vec::from_iter(record.history.iter().map(|revision| record.is_too_old_for_rollback(revision)));
         assert_eq!(refused, [true, false, true, true, false, false]);
     }

@@ -162,7 +162,12 @@ fn lines(lacking: &BTreeSet<&Permission>) -> Vec<String> {
 }
 
 /// The findings about the permissions of the user whom the API server calls `username`, if it says so.
-pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, username: Option<&str>, purposes: &[Purpose]) -> Vec<Finding> {
+pub fn judge(
+    needs: &Needs,
+    lacking: &BTreeSet<Permission>,
+    username: Option<&str>,
+    purposes: &[Purpose],
+) -> Vec<Finding> {
     let user = username.map_or_else(|| "the user of this kubeconfig".to_owned(), |name| format!("user \"{name}\""));
     let missing = |wanted: &BTreeSet<Permission>| {
         let missing: BTreeSet<Permission> = wanted.intersection(lacking).cloned().collect();
@@ -260,7 +265,9 @@ mod tests {
         let needs = Needs { grants: [permission("get", None)].into(), ..Needs::default() };
         let without = needs.grants.clone();
         assert!(
-            judge(&needs, &without, Some("x"), &[]).iter().all(|finding| finding.verdict != super::super::CheckStatus::Fail)
+            judge(&needs, &without, Some("x"), &[])
+                .iter()
+                .all(|finding| finding.verdict != super::super::CheckStatus::Fail)
         );
         let mut with = without;
         with.extend(escalation(Some("farm")));

@@ -113,11 +113,6 @@ fn names_a_field(policy: &Value, mutations: &[&Mutation]) -> bool {
     })
 }
 
-/// Whether a label selector matches; an absent one does.
-pub fn selects(selector: &Value, labels: &Value) -> bool {
-    matches(&from_value(selector).unwrap_or_default(), labels)
-}
-
 fn matches(selector: &LabelSelector, labels: &Value) -> bool {
     let label = |key: &str| labels.get(key).and_then(Value::as_str);
     selector.match_labels.iter().flatten().all(|(key, wanted)| label(key) == Some(wanted.as_str()))

@@ -34,6 +34,6 @@ impl LogArgs {
             (_, 1) => "info,bko_=debug",
             (_, _) => "debug",
         };
-        telemetry::start_to(self.log.as_deref().unwrap_or(level), self.log_format, writer);
+        telemetry::start(self.log.as_deref().unwrap_or(level), self.log_format, writer);
     }
 }

@@ -13,7 +13,12 @@ use super::view::{Certificate, Validity};
 /// cert-manager should have renewed a certificate long before.
 const SOON: SignedDuration = SignedDuration::from_hours(14 * 24);
 
-pub(super) fn of(rendered: Option<&Rendered>, ends: &BTreeMap<String, Timestamp>, seen: &[Seen<'_>], now: Timestamp) -> Vec<Certificate> {
+pub(super) fn of(
+    rendered: Option<&Rendered>,
+    ends: &BTreeMap<String, Timestamp>,
+    seen: &[Seen<'_>],
+    now: Timestamp,
+) -> Vec<Certificate> {
     let is_provided = rendered.is_some_and(|rendered| rendered.mode == Mode::Provided);
     let specs = rendered.iter().flat_map(|it| &it.certificates).filter(|spec| !(is_provided && spec.is_authority()));
     let own = specs.map(|spec| recorded(spec, ends.get(&spec.secret_path()).copied(), now));

@@ -53,13 +53,8 @@ impl Repository {
     ///
     /// Two workflows of GitHub may each have a job of one name. Then the one that is furthest from success counts.
     /// A skipped check is as far from success as the worst other one. An optional manual job is listed once it starts.
-    pub async fn checks(&self, commit: &str) -> Result<Vec<Check>, Trouble> {
-        self.checks_with(commit, |_| true).await
-    }
-
-    /// The checks of a commit, as [`Self::checks`] lists them, except that only a check whose name passes `is_of_ci`
-    /// can have caused another to be skipped.
-    pub async fn checks_with(&self, commit: &str, is_of_ci: fn(&str) -> bool) -> Result<Vec<Check>, Trouble> {
+    /// Only a check whose name passes `is_of_ci` can have caused another to be skipped.
+    pub async fn checks(&self, commit: &str, is_of_ci: fn(&str) -> bool) -> Result<Vec<Check>, Trouble> {
         let commit = hash(commit)?;
         let statuses = self.statuses(&commit).await?;
         let mut outcomes =

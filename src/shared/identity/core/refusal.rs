@@ -42,7 +42,7 @@ impl TokenRefusal {
     /// The end of a [`Self::Claim`] about a service account that no rule admits.
     pub const NO_RULE: &str = "which no rule of its provider matches";
 
-    /// The refusal that the text of a 401 displays, for choosing a hint. The client's released error has only that text.
+    /// The refusal that the text of a 401 displays, for choosing a hint. The routing API sends only that text.
     /// Of the details, only [`Self::NO_RULE`] is kept.
     pub fn read(text: &str) -> Option<Self> {
         let claim = Self::Claim(String::new());

@@ -39,29 +39,31 @@ pub enum Dialect {
 pub struct Problem {
     /// One word in CamelCase, fit for a condition.
     pub reason: &'static str,
-    /// What is wrong, and how to mend it.
+    /// What is wrong and how to fix it, after the line if there is one.
     pub message: String,
+    /// The line of the script, and the message without it.
+    location: Option<(usize, String)>,
 }
 
 impl Problem {
     /// A problem with this reason.
     pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into() }
+        Self { reason, message: message.into(), location: None }
     }
 
-    /// A problem in a line of a script. This released struct has no field for the line, so the message begins with it.
+    /// A problem in a line of a script.
     pub fn at(reason: &'static str, line: usize, message: &str) -> Self {
-        Self::new(reason, format!("line {line}: {message}"))
+        Self { reason, message: format!("line {line}: {message}"), location: Some((line, message.to_owned())) }
     }
 
     pub(crate) fn at_column(reason: &'static str, line: usize, column: usize, message: &str) -> Self {
-        Self::new(reason, format!("line {line}, column {column}: {message}"))
+        let message = format!("column {column}: {message}");
+        Self { reason, message: format!("line {line}, {message}"), location: Some((line, message)) }
     }
 
-    /// The line that the message begins with, and the rest of the message.
+    /// The line of the script, and the message without it.
     pub fn located(&self) -> Option<(usize, &str)> {
-        let (line, rest) = self.message.strip_prefix("line ")?.split_once([':', ','])?;
-        Some((line.parse().ok()?, rest.trim_start()))
+        self.location.as_ref().map(|(line, message)| (*line, message.as_str()))
     }
 }
 

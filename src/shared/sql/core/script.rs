@@ -148,12 +148,7 @@ impl Script {
     }
 
     /// Takes a list in which each item is one statement.
-    pub fn from_statements(dialect: Dialect, items: &[String]) -> Result<Self, Problem> {
-        Self::from_statements_with(dialect, items, Style::default())
-    }
-
-    /// The same in a style.
-    pub fn from_statements_with(dialect: Dialect, items: &[String], style: Style) -> Result<Self, Problem> {
+    pub fn from_statements(dialect: Dialect, items: &[String], style: Style) -> Result<Self, Problem> {
         let (whole, mut pieces, mut faults) = (normalize(&items.join("\n;\n"))?, Vec::new(), Vec::new());
         let filled = if style.variables == Some(false) { &[] } else { EVERYWHERE };
         for (index, item) in items.iter().enumerate() {
@@ -252,7 +247,7 @@ fn summary(faults: &[Problem]) -> Problem {
         [] => Problem::new("Unsplittable", "the SQL cannot be parsed"),
         [only] => only.clone(),
         [first, more @ ..] => {
-            Problem::new(first.reason, format!("{first} (and {} more; `pkg lint` lists all)", more.len()))
+            Problem { message: format!("{first} (and {} more; `pkg lint` lists all)", more.len()), ..first.clone() }
         }
     }
 }

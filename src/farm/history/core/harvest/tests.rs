@@ -1,6 +1,6 @@
 //! Whole builds: a recorded one, and constructed ones.
 
-use bko_farm_core::insight::{Stream, Timings, Vertex, appraise, appraise_vertices};
+use bko_farm_core::insight::{Stream, Timings, Vertex, appraise};
 use bko_farm_core::observation::Build;
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
@@ -107,7 +107,10 @@ fn a_recorded_failure_has_its_states_its_lines_and_no_secret() {
     let report = end(draft, Some(recorded.fault()), Vec::new());
     assert_eq!(states(&report), [State::Cached, State::Executed, State::Failed, State::Skipped]);
     assert!(report.steps.iter().all(|step| step.kind == Kind::Step || step.state == State::Executed));
-    assert_eq!(report.summary.insight, appraise(&build(recorded.started()), stream, &mut Timings::default()));
+    assert_eq!(
+        report.summary.insight,
+        appraise(&build(recorded.started()), stream, &mut Timings::default()).map(|it| it.insight)
+    );
     assert_eq!(Vec::from_iter(lines.iter().map(|line| line.text.as_str())), ["using ***", "warned", "last"]);
     assert!(!json!([report, lines]).to_string().contains("horse"));
 
@@ -276,7 +279,7 @@ fn causes(builds: &[[&str; 4]]) -> Vec<String> {
         let (step, mut stream) = (ran(&announced("a", name, &[]), began, Some(began + 5)), Stream::default());
         stream.update(step.clone());
         draft.update(step);
-        let mut appraisal = appraise_vertices(&build(at(began)), stream, &mut timings).unwrap();
+        let mut appraisal = appraise(&build(at(began)), stream, &mut timings).unwrap();
         // `LATE` is declared below the step.
         let env = Vec::from_iter(variables.split(' ').filter(|variable| !variable.starts_with("LATE=")));
         let graph = json!({"digestMapping": {"a": "step1"}, "llbDefinition": [
@@ -376,7 +379,7 @@ fn a_variable_is_named_after_a_cached_copy_from_a_stage_that_it_has_changed_too(
                 draft.update(event);
             }
         }
-        let mut appraisal = appraise_vertices(&build(at(began)), stream, &mut timings).unwrap();
+        let mut appraisal = appraise(&build(at(began)), stream, &mut timings).unwrap();
         let process = json!({"args": ["make"], "env": [format!("VERSION={version}")]});
         let steps = json!([{"id": "step0", "op": {"Op": {"exec": {"meta": process}}}}]);
         let config = json!({"buildConfig": {"digestMapping": {"make": "step0"}, "llbDefinition": steps}});

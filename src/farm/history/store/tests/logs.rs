@@ -60,7 +60,7 @@ async fn a_window_decompresses_only_the_chunks_that_can_match() {
     assert_eq!(span(&it, json!({"from": 1, "step": 5})).await, (5000, 5999, None, None));
     assert_eq!(span(&it, json!({"from": 1, "q": "übel: no"})).await, (5500, 5500, None, None));
     let start = Log { build: id::of_build("p", "a"), from: Some(1), ..Log::default() };
-    assert!(it.store.answer(Question::Log(start)).await.is_err());
+    assert!(it.store.ask(Question::Log(start)).await.is_err());
 }
 
 #[tokio::test]

@@ -11,14 +11,10 @@
 //! | `preemption` | gives a Job its priority, and recognises one that was preempted |
 //! | `slots` | limits how many Jobs run at once |
 //! | `state` | decides whether a Job is starting, running, finished, or has failed |
-//! | `schedule`, `history`, `health` | when a backup is due; its entry in a status; failed and overdue backups |
 //! | `seed` | the project's random value, from which the keys of its backups are derived |
 
-pub(crate) mod health;
-pub(crate) mod history;
 pub(crate) mod pod;
 pub(crate) mod preemption;
-pub(crate) mod schedule;
 pub(crate) mod seed;
 pub(crate) mod slots;
 pub(crate) mod state;

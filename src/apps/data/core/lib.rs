@@ -20,6 +20,7 @@
 //! | `sleep` | stopping the server of an idle preview |
 //! | `server`, `disk`, `size`, `quota`, `network`, `health` | a server's pod, its disk, its size, whether it fits, who reaches it, why it does not run |
 
+pub mod backups;
 pub mod bucket;
 pub mod collations;
 mod disk;
@@ -48,9 +49,9 @@ mod sleep;
 #[cfg(test)]
 mod tests;
 pub mod unfilled;
-pub mod volume_backups;
 pub mod whereabouts;
 
 pub use self::jobs::slots::is_free as is_slot_free;
 // The paths under which these modules were released.
-pub use self::{rehearsal as stage, rehearsal_agent as scratch, volume_backups as holding};
+pub use self::backups::{restic as holding, restic as volume_backups};
+pub use self::{rehearsal as stage, rehearsal_agent as scratch};

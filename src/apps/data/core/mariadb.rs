@@ -11,7 +11,8 @@ use bko_workload::parts::{empty_dir, secret_variable, variable};
 use jiff::Timestamp;
 
 use crate::pass::{Pass, Plan, State};
-use crate::postgres::{DEFAULT_STORAGE, Jobs, OWNER, backups};
+use crate::backups::dump as backups;
+use crate::postgres::{DEFAULT_STORAGE, Jobs, OWNER};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};

@@ -1,13 +1,12 @@
 //! The plan for a database.
 
-pub(crate) mod backups;
 mod builtin;
 mod cnpg;
 mod credentials;
-mod extensions;
-mod external;
-mod replication;
-mod spec;
+pub(crate) mod extensions;
+pub(crate) mod external;
+pub(crate) mod replication;
+pub(crate) mod spec;
 #[cfg(test)]
 mod tests;
 pub mod upgrade;
@@ -17,11 +16,11 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use jiff::Timestamp;
 
-pub use self::backups::{
+pub use crate::backups::dump::{
     DATABASE, Jobs, LOG, LOG_OF, ROLE, Source, Streamers, check as check_backups, due as backup_due, has_failed,
     has_log_failed, log_trouble, trouble as backup_trouble,
 };
-pub(crate) use self::backups::{DatabaseToCopy, Load};
+pub(crate) use crate::backups::dump::{DatabaseToCopy, Load};
 pub use self::builtin::Certificate;
 use self::credentials::Credentials;
 pub use self::credentials::{OWNER, PORT};
@@ -29,6 +28,7 @@ pub use self::external::{check_ca, check_url};
 pub use self::replication::SCRIPT as REPLICATION_SCRIPT;
 pub(crate) use self::spec::DEFAULT_STORAGE;
 pub use self::spec::{DEFAULT_VERSION, Provider, check, newest_version};
+use crate::backups::dump as backups;
 use crate::names;
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;

@@ -29,7 +29,7 @@ pub(super) fn statement(name: &str) -> String {
 }
 
 /// The setting that the server needs for them, if any.
-pub(super) fn preloaded(names: &[String]) -> Option<(&'static str, String)> {
+pub(crate) fn preloaded(names: &[String]) -> Option<(&'static str, String)> {
     names.iter().any(|name| name == STATEMENTS).then(|| ("shared_preload_libraries", STATEMENTS.into()))
 }
 

@@ -36,15 +36,15 @@ pub(super) fn credentials(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Creden
 
 /// What the backups of a database use, and its app does not.
 #[derive(Default)]
-pub(super) struct Access {
+pub(crate) struct Access {
     /// In place of the app's URL, which may lead to a pooler.
-    pub(super) url: Option<String>,
+    pub(crate) url: Option<String>,
     /// The authority of the server's certificate in PEM, or nothing.
-    pub(super) ca: String,
+    pub(crate) ca: String,
 }
 
 /// A fault in it fails the backup, and not the database.
-pub(super) fn access(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Access, String> {
+pub(crate) fn access(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Access, String> {
     let Some(name) = spec.url_from.as_ref().map(|from| &from.name) else { return Ok(Access::default()) };
     let checked = |key: &str, check: fn(&str) -> Result<(), String>| {
         let found = pass.project.secret(name).and_then(|secret| text(secret, key));

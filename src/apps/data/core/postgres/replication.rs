@@ -33,7 +33,7 @@ pub(super) struct Replication {
 }
 
 /// Whether the logs of this project's built-in databases are backed up.
-pub(super) fn is_on(pass: &Pass<'_>) -> bool {
+pub(crate) fn is_on(pass: &Pass<'_>) -> bool {
     pass.config.backup.log && !pass.config.backup.url.is_empty() && !pass.project.is_preview && !pass.config.drill
 }
 
@@ -49,7 +49,7 @@ pub(super) fn secret(name: &str) -> String {
 }
 
 /// The URL with which the replication role connects, once its Secret exists.
-pub(super) fn url(pass: &Pass<'_>) -> Option<String> {
+pub(crate) fn url(pass: &Pass<'_>) -> Option<String> {
     let password = text(pass.own_secret(&secret(pass.name)).ok()??, "password")?;
     let host = names::host(&names::postgres_service(pass.name), pass.namespace);
     Some(format!("postgresql://{STREAMER}:{password}@{host}:{PORT}/postgres?sslmode=require"))

@@ -98,7 +98,7 @@ pub(super) fn choose(
 }
 
 /// Its server, unless that is somebody else's.
-pub(super) fn resolve(
+pub(crate) fn resolve(
     spec: &PostgresSpec,
     provider: Provider,
     version: &str,
@@ -135,7 +135,7 @@ pub(super) fn resolve(
 }
 
 /// The settings of PostgreSQL that follow from memory and disk.
-pub(super) fn parameters(wanted: &Wanted) -> [(&'static str, String); 5] {
+pub(crate) fn parameters(wanted: &Wanted) -> [(&'static str, String); 5] {
     let memory = wanted.limits.memory / MI;
     [
         ("shared_buffers", format!("{}MB", memory / 4)),

@@ -25,7 +25,7 @@ pub use self::pods::JOB_LABEL;
 pub use self::record::{Action, CONDITION, FORMAT, REQUEST, Request, Stage, progress};
 use self::record::{RECORD, Record};
 use super::spec::VERSION;
-use crate::jobs::history;
+use crate::backups::history;
 use crate::pass::{Pass, Phase, State, Write};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -176,7 +176,7 @@ pub(super) fn closed(pass: &Pass<'_>) -> Option<State> {
 }
 
 /// Whether no dump has begun since the database changed its version.
-pub(super) fn needs_dump(pass: &Pass<'_>, status: &PostgresStatus) -> bool {
+pub(crate) fn needs_dump(pass: &Pass<'_>, status: &PostgresStatus) -> bool {
     let last_dump = status.backups.first().and_then(|dump| dump.started_at.as_ref()).map(|time| time.0);
     stored(pass).and_then(|record| record.switched_at) > last_dump
 }

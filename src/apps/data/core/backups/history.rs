@@ -10,7 +10,7 @@ use bko_base::printable;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Outcome, Progress};
+use crate::jobs::{Outcome, Progress};
 use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::job_failure::Failure;

@@ -17,7 +17,7 @@ use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use super::pass::BackupPass;
 use super::site::Site;
 use crate::job_failure::Failure;
-use crate::jobs::history;
+use crate::backups::history;
 use crate::restic::Kind;
 
 /// How long the writers may take to stop.

@@ -15,9 +15,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::jobs::Jobs;
 use super::{bases, streamer};
 use crate::dump::listing::{self, Listing};
-use crate::jobs::health::OVERDUE;
-use crate::jobs::history::{self, BackupPhase};
-use crate::jobs::schedule;
+use crate::backups::health::OVERDUE;
+use crate::backups::history::{self, BackupPhase};
+use crate::backups::schedule;
 use crate::pass::{Pass, WHILE_UNWATCHED, Write};
 use crate::postgres::replication;
 

@@ -12,8 +12,9 @@ use super::jobs::Jobs;
 use super::task::{self, Task};
 use crate::dump::job::{LOG_URL, LogOrder, Order, Report};
 use crate::job_failure::Failure;
-use crate::jobs::history::{self, BackupPhase, History, StoredBackup};
-use crate::jobs::{Outcome, schedule};
+use crate::backups::history::{self, BackupPhase, History, StoredBackup};
+use crate::backups::schedule;
+use crate::jobs::Outcome;
 use crate::pass::{Pass, Write, hash};
 use crate::postgres::replication;
 

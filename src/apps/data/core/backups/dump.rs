@@ -33,8 +33,9 @@ use self::task::Task;
 use crate::dump::job::Report;
 use crate::dump::listing::{self, Listing};
 use crate::job_failure::Failure;
-use crate::jobs::history::{self, BackupPhase, History, StoredBackup};
-use crate::jobs::{Outcome, health, schedule};
+use crate::backups::history::{self, BackupPhase, History, StoredBackup};
+use crate::backups::{health, schedule};
+use crate::jobs::Outcome;
 use crate::location::DRILL;
 use crate::pass::{Pass, Phase, State, Write};
 use crate::whereabouts;
@@ -180,7 +181,7 @@ fn due_request(
     if pass.config.drill {
         return None;
     }
-    if has_location && super::upgrade::needs_dump(pass, status) {
+    if has_location && crate::postgres::upgrade::needs_dump(pass, status) {
         return Some(None);
     }
     // No dump lies under the new name of a restored database, and the cluster's archive holds only dumps.

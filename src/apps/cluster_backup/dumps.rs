@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps_core::data_kind::BackupMethod;
 use bko_apps_core::project;
 use bko_apps_data_core::dump::{self, About, DUMP};
-use bko_apps_data_core::postgres::LOG;
+use bko_apps_data_core::backups::dump::LOG;
 use bko_backup::{Backup, Identity, Place, Record, State, Upload};
 use bko_backup_cluster::{Contents, Contribution, Data, Installation, Reader, Restore};
 use bko_base::clock::Clock;

@@ -11,6 +11,7 @@ use kube_core::ApiResource;
 
 use crate::api::{Volume, label};
 use crate::bindings::AddonKind;
+use crate::config::{Addons, Images};
 
 /// A kind of object that holds data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +46,17 @@ pub struct Endpoint {
     pub url_key: &'static str,
 }
 
+/// What the dumps of an SQL database need to know of its server.
+#[derive(Clone, Copy)]
+pub struct Engine {
+    /// The product's name.
+    pub name: &'static str,
+    /// The installation's images by version.
+    pub images: fn(&Addons) -> &Images,
+    /// What follows a database's name in the folder of its dumps. No add-on has a dot in its name.
+    pub folder_suffix: &'static str,
+}
+
 /// The columns that every kind of data has.
 pub struct Row {
     /// The `kind` of its objects.
@@ -70,6 +82,8 @@ pub(crate) struct AddonRow {
     pub(crate) label: &'static str,
     /// How a client connects to the add-on's server. `None` for a kind that has no server in the project.
     pub(crate) endpoint: Option<Endpoint>,
+    /// The server of an SQL database. `None` for any other kind.
+    pub(crate) engine: Option<Engine>,
     /// The fields of the spec that are `true` when a deploy creates the add-on.
     pub(crate) switched_on: &'static [&'static str],
     /// The default first word of a binding's variables.
@@ -99,6 +113,7 @@ const POSTGRES: AddonRow = AddonRow {
     status: "postgres/status",
     label: label::POSTGRES,
     endpoint: Some(Endpoint { port: 5432, url_key: "uri" }),
+    engine: Some(Engine { name: "PostgreSQL", images: |addons| &addons.postgres, folder_suffix: "" }),
     switched_on: &[],
     prefix: "DATABASE",
     variables: &[
@@ -123,6 +138,7 @@ const MARIADB: AddonRow = AddonRow {
     status: "mariadbs/status",
     label: label::MARIADB,
     endpoint: Some(Endpoint { port: 3306, url_key: "uri" }),
+    engine: Some(Engine { name: "MariaDB", images: |addons| &addons.mariadb, folder_suffix: ".mariadb" }),
     ..POSTGRES
 };
 
@@ -138,6 +154,7 @@ const REDIS: AddonRow = AddonRow {
     status: "redis/status",
     label: label::REDIS,
     endpoint: Some(Endpoint { port: 6379, url_key: "url" }),
+    engine: None,
     // The app may use the store as a queue.
     switched_on: &["persistent"],
     prefix: "REDIS",
@@ -156,6 +173,7 @@ const BUCKET: AddonRow = AddonRow {
     status: "objectbuckets/status",
     label: label::BUCKET,
     endpoint: None,
+    engine: None,
     switched_on: &[],
     prefix: "BUCKET",
     variables: &[
@@ -223,6 +241,11 @@ impl AddonKind {
     /// How a client connects to the add-on's server, if the kind has one in the project.
     pub const fn endpoint(self) -> Option<Endpoint> {
         self.row().endpoint
+    }
+
+    /// The server of an SQL database, or `None` for any other kind.
+    pub const fn engine(self) -> Option<Engine> {
+        self.row().engine
     }
 }
 

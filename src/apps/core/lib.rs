@@ -16,7 +16,7 @@
 //! | [`restore_point`] | the state of data before a release command or a new image, and the rollback to it |
 //! | [`rollback`] | the options of a rollback, and the config vars that it would undo |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
-//! | `data_kind` | the table of the kinds of data: volumes and add-ons |
+//! | `data_kind`, `backup_source` | the table of the kinds of data; one view of them all, for their backups |
 //! | `priority` | the PriorityClass of each pod |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
@@ -51,6 +51,7 @@ use kube_core as core;
 
 pub mod affinity;
 pub mod api;
+pub mod backup_source;
 pub mod backup_stop;
 pub mod bindings;
 pub mod buildpacks;

@@ -1,9 +1,10 @@
 //! What `cluster check` says about add-ons, their dumps, and the data that deleted ones have left. IO: lists in [`health`].
 
-use bko_apps_core::api::{API_VERSION, AddonStatus, Postgres, READY};
+use bko_apps_core::api::{API_VERSION, AddonStatus, READY};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::project;
-use bko_apps_data_core::postgres;
+use bko_apps_data_core::backups;
 use bko_base::clock::Clock;
 use bko_base::object::Live;
 use bko_base::{condition, json, printable};
@@ -26,8 +27,8 @@ pub(super) async fn health(cluster: &Cluster) -> Result<Vec<Finding>, RequestErr
             return Ok(vec![ADDONS.unseen("list add-ons")]);
         };
         found.addons(plural, &addons);
-        if matches!(kind, AddonKind::Postgres | AddonKind::MariaDb) {
-            found.dumps(&addons, Clock::default().now());
+        if kind.is_database() {
+            found.dumps(kind, &addons, Clock::default().now());
         }
         if !kind.has_server() {
             continue;
@@ -74,19 +75,17 @@ impl Found {
         }
     }
 
-    fn dumps(&mut self, databases: &[Value], now: Timestamp) {
+    fn dumps(&mut self, kind: AddonKind, databases: &[Value], now: Timestamp) {
         for object in databases {
-            // A MariaDB has a subset of these fields.
-            let Ok(database) = json::from_value::<Postgres>(object) else { continue };
+            let Ok(database) = BackupSource::read(kind.into(), object) else { continue };
             // Without a schedule no later dump would end an old failure.
-            if postgres::backup_due(&database).is_none() {
+            if backups::due(&database).is_none() {
                 continue;
             }
             self.dumped += 1;
-            if let Some(why) = postgres::backup_trouble(&database, now) {
+            if let Some(why) = backups::trouble(&database, now) {
                 let (namespace, name) = (database.metadata.namespace.unwrap_or_default(), database.metadata.name);
                 let app = namespace.strip_prefix(&project::namespace("")).unwrap_or(&namespace);
-                let kind = Live(object).kind().and_then(|kind| kind.parse().ok()).unwrap_or(AddonKind::Postgres);
                 let verb = kind.verb();
                 let command = format!("bko-install app {verb} backups {} --app {app}", name.unwrap_or_default());
                 self.undumped.push((format!("{} ({})", id(object), printable::line(&why, 200)), command, verb));
@@ -143,7 +142,7 @@ mod tests {
                 "status": {"phase": "Ready", "conditions": conditions, "lastGoodBackup": hour(2)},
             });
             let mut found = Found::default();
-            found.dumps(&[database], hour(now));
+            found.dumps(AddonKind::Postgres, &[database], hour(now));
             found.findings().pop().map(|finding| format!("{:?}: {}", finding.verdict, finding.message))
         };
         let lacks = |why: &str| Some(format!("Fail: databases have no recent successful backup: app-a/db ({why})"));
@@ -164,7 +163,7 @@ mod tests {
                 "status": {"provider": "external", "conditions": conditions, "lastGoodBackup": then},
             });
             let mut found = Found::default();
-            found.dumps(&[database], then);
+            found.dumps(AddonKind::Postgres, &[database], then);
             assert_eq!(found.findings().len(), findings, "{spec}");
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::{annotation, label};
 use bko_apps_core::config::{Config, Place};
-use bko_apps_data_core::holding::tag;
+use bko_apps_data_core::backups::restic::tag;
 use bko_apps_data_core::restic::job::{NO_BACKUP, Report};
 use bko_apps_data_core::restic::{Contents, Kind};
 use bko_testkit::fake_kubelet::FakeKubelet;

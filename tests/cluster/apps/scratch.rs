@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::{DatabaseFindings, TableFindings};
-use bko_apps_data_core::scratch::{NOT_ISOLATED, Serve, Stage};
+use bko_apps_data_core::rehearsal_agent::{NOT_ISOLATED, Serve, Stage};
 use bko_testkit::{Cluster, Test, eventually, in_time, test};
 use rustix::process::Signal;
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AddonStatus, Backups, DatabaseBackup, Postgres, PostgresSpec, PostgresStatus, Recovery};
+use super::{AddonStatus, Backups, DatabaseBackup, Recovery};
 
 /// A MariaDB database.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -55,30 +55,4 @@ pub struct MariaDbStatus {
     /// The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_backup_request: Option<String>,
-}
-
-impl MariaDb {
-    /// This database as the code that plans and reports dumps takes it. Its fields are a subset of those of a builtin
-    /// Postgres without a write-ahead log. The result must never be written to the cluster.
-    pub fn as_database(&self) -> Postgres {
-        let MariaDbSpec { version, size, storage, backups, recovery, deletion_policy } = self.spec.clone();
-        let spec = PostgresSpec { version, size, storage, backups, recovery, deletion_policy, ..Default::default() };
-        Postgres { metadata: self.metadata.clone(), spec, status: self.status.clone().map(PostgresStatus::from) }
-    }
-}
-
-impl From<MariaDbStatus> for PostgresStatus {
-    fn from(status: MariaDbStatus) -> Self {
-        let MariaDbStatus { addon, version, last_good_backup, backups, observed_backup_request } = status;
-        // Both are set once a database has been given a server.
-        let provider = version.is_some().then(|| "builtin".to_owned());
-        Self { addon, provider, version, last_good_backup, backups, observed_backup_request, log: None }
-    }
-}
-
-impl From<PostgresStatus> for MariaDbStatus {
-    fn from(status: PostgresStatus) -> Self {
-        let PostgresStatus { addon, version, last_good_backup, backups, observed_backup_request, .. } = status;
-        Self { addon, version, last_good_backup, backups, observed_backup_request }
-    }
 }

@@ -1,12 +1,14 @@
-//! What the backups of databases need of the shell: their Jobs, the pods of their logs, and their metrics.
+//! Reads the namespace of backups for the plans of databases: their Jobs, and the pods of their logs.
 //! IO: the API server.
 
-use bko_apps_core::api::{MariaDb, Postgres, RESTORED};
+use std::sync::Arc;
+
+use bko_apps_core::api::{MariaDb, Postgres};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::backups::dump::{self, DATABASE, Jobs, LOG_OF, ROLE, Streamers};
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_data_core::pass::{Plan, Write};
-use bko_apps_data_core::postgres::{self, DATABASE, Jobs, LOG_OF, ROLE, Streamers};
-use bko_base::condition;
 use bko_base::object::Live;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Error;
@@ -18,27 +20,23 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::api::rbac::v1::Role;
 use kube::core::ObjectMeta;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
 
 use crate::context::Context;
 
 /// Decides with the Jobs that there are. What the namespace of backups refuses fails a backup, and not its database.
+/// `original` is what [`Jobs::source`] holds.
 pub(crate) async fn plan(
     context: &Context,
-    database: &Postgres,
+    database: &BackupSource,
+    original: Option<Result<dump::Source, String>>,
     decide: impl Fn(&Jobs) -> Plan + Send,
 ) -> Result<Plan, Error> {
-    let mut jobs = Jobs { key: context.settings.key.clone(), ..Jobs::default() };
-    if !database.status.as_ref().is_some_and(|status| condition::is_true(&status.addon.conditions, RESTORED)) {
-        jobs.source = crate::copies::source(context, database).await?;
-    }
+    let mut jobs = Jobs { key: context.settings.key.clone(), source: original, ..Jobs::default() };
     if context.settings.config.backup.url.is_empty() {
         return Ok(decide(&jobs));
     }
     jobs.refusal = refusal(observe(context, &database.metadata, &mut jobs).await)?;
-    if database.status.as_ref().is_some_and(|status| status.log.is_some()) {
+    if database.database().log.is_some() {
         jobs.streamers.refusal = refusal(observe_streamers(context, &database.metadata, &mut jobs.streamers).await)?;
     }
     let plan = decide(&jobs);
@@ -53,10 +51,15 @@ pub(crate) async fn plan(
     Ok(decide(&jobs))
 }
 
-/// The words of an error that no repetition mends.
+/// Whether the same request would fail again.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    matches!(error.code(), Some(400 | 403 | 404 | 422))
+}
+
+/// Turns a refusal into its message, and passes any other error on.
 fn refusal(outcome: Result<(), Error>) -> Result<Option<String>, Error> {
     match outcome {
-        Err(error) if matches!(error.code(), Some(400 | 403 | 404 | 422)) => Ok(Some(error.to_string())),
+        Err(error) if is_refusal(&error) => Ok(Some(error.to_string())),
         other => other.map(|()| None),
     }
 }
@@ -69,11 +72,18 @@ pub(crate) async fn observe(context: &Context, database: &ObjectMeta, jobs: &mut
     if !jobs.all.is_empty() {
         jobs.pods = job_pods(context).await?;
     }
-    for name in own {
-        let secret = requests.of::<Secret>(namespace).get_metadata(&name).await?;
-        jobs.with_secret.extend(secret.map(|_| name));
-    }
+    jobs.with_secret = existing_secrets(context, own).await?;
     Ok(())
+}
+
+/// Those of the `names` that a Secret in the namespace of backups has.
+pub(crate) async fn existing_secrets(context: &Context, names: Vec<String>) -> Result<Vec<String>, Error> {
+    let mut existing = Vec::new();
+    for name in names {
+        let secret = context.requests.of::<Secret>(Some(BACKUP_NAMESPACE)).get_metadata(&name).await?;
+        existing.extend(secret.map(|_| name));
+    }
+    Ok(existing)
 }
 
 /// Lists the pods of all projects' Jobs in the namespace of backups. They show which Jobs are stuck, and have no slot.
@@ -96,6 +106,21 @@ async fn observe_streamers(context: &Context, database: &ObjectMeta, streamers: 
         }
     }
     Ok(())
+}
+
+/// Calls `listener` with the old and the new version of each database that changes, until the future is dropped.
+pub(crate) async fn follow_databases(
+    server: &Server,
+    listener: impl Fn(Option<BackupSource>, Option<BackupSource>) + Send + Sync + 'static,
+) {
+    let (first, postgres) = (Arc::new(listener), Cache::<Postgres>::new(Source::of::<Postgres>()));
+    let (second, mariadbs) = (Arc::clone(&first), Cache::<MariaDb>::new(Source::of::<MariaDb>()));
+    postgres.on_change(move |old, new| first(old.map(BackupSource::from), new.map(BackupSource::from)));
+    mariadbs.on_change(move |old, new| second(old.map(BackupSource::from), new.map(BackupSource::from)));
+    futures::join!(
+        postgres.watch(&server.client, None).for_each(async |_| ()),
+        mariadbs.watch(&server.client, None).for_each(async |_| ()),
+    );
 }
 
 /// Gives a database a pass whenever the pod of its log becomes ready or unready. For other kinds it ends at once.
@@ -126,83 +151,4 @@ async fn try_creates(context: &Context, plan: &Plan, of_log: bool) -> Result<(),
         }
     }
     Ok(())
-}
-
-type Gauges = Family<[(&'static str, String); 2], Gauge>;
-
-/// What the statuses of databases say of their backups. Only the leader shows it.
-#[derive(Clone, Default)]
-pub struct Metrics {
-    last_success: Gauges,
-    failed: Gauges,
-    due: Gauges,
-    last_base: Gauges,
-    log_failed: Gauges,
-    /// Those of volumes, buckets and key-value stores.
-    pub(crate) data: crate::volume_backups::Metrics,
-}
-
-impl Metrics {
-    /// Metrics that `registry` shows.
-    pub fn register(registry: &mut Registry) -> Self {
-        let metrics = Self { data: crate::volume_backups::Metrics::register(registry), ..Self::default() };
-        let Self { last_success, failed, due, last_base, log_failed, .. } = metrics.clone();
-        let name = "bko_apps_database_backup_last_success_timestamp_seconds";
-        registry.register(name, "When the newest verified backup of a database started", last_success);
-        registry.register("bko_apps_database_backup_failed", "Whether the last backup of a database failed", failed);
-        registry.register(
-            "bko_apps_database_backup_due_timestamp_seconds",
-            "When the next successful backup of a database is due",
-            due,
-        );
-        let name = "bko_apps_database_base_last_success_timestamp_seconds";
-        registry.register(name, "When the newest verified base backup of a database started", last_base);
-        let help = "Whether the write-ahead log is not being archived or has a gap, or the last base backup failed";
-        registry.register("bko_apps_database_log_failed", help, log_failed);
-        metrics
-    }
-
-    /// Follows the databases until it is dropped.
-    pub(crate) async fn follow(self, server: &Server) {
-        let (databases, _shown) = (Cache::<Postgres>::new(Source::of::<Postgres>()), Shown(self.clone()));
-        let (mariadbs, data) = (Cache::<MariaDb>::new(Source::of::<MariaDb>()), self.data.clone());
-        mariadbs.on_change(move |old, new| new.or(old).iter().for_each(|it| data.show_mariadb(it, new.is_some())));
-        databases.on_change(move |old, new| new.or(old).iter().for_each(|it| self.show(&it.metadata, new)));
-        futures::join!(
-            databases.watch(&server.client, None).for_each(async |_| ()),
-            mariadbs.watch(&server.client, None).for_each(async |_| ()),
-        );
-    }
-
-    fn all(&self) -> [&Gauges; 5] {
-        [&self.last_success, &self.failed, &self.due, &self.last_base, &self.log_failed]
-    }
-
-    fn show(&self, metadata: &ObjectMeta, database: Option<&Postgres>) {
-        let Key { namespace, name } = Key::of(metadata);
-        let labels = [("namespace", namespace), ("name", name)];
-        let status = database.and_then(|database| database.status.as_ref());
-        let last_success = status.and_then(|status| status.last_good_backup.as_ref()).map(|time| time.0.as_second());
-        let failed = status.map(|status| postgres::has_failed(status).into());
-        let due = database.and_then(postgres::backup_due).map(|time| time.as_second());
-        let log = status.and_then(|status| status.log.as_ref());
-        let last_base = log.and_then(|log| log.last_good_base.as_ref()).map(|time| time.0.as_second());
-        let log_failed = log.and(status).map(|status| postgres::has_log_failed(status).into());
-        for (family, value) in self.all().into_iter().zip([last_success, failed, due, last_base, log_failed]) {
-            if let Some(value) = value {
-                family.get_or_create(&labels).set(value);
-            } else {
-                family.remove(&labels);
-            }
-        }
-    }
-}
-
-/// A former leader's figures would grow old, and raise an alert.
-struct Shown(Metrics);
-
-impl Drop for Shown {
-    fn drop(&mut self) {
-        self.0.all().into_iter().for_each(Gauges::clear);
-    }
 }

@@ -3,7 +3,7 @@
 use bko_apps_core::api::Postgres;
 use bko_apps_core::preview::data;
 use bko_apps_core::{project, validate};
-use bko_apps_data_core::postgres::Source;
+use bko_apps_data_core::backups::dump::Source;
 use bko_runtime::requests::Error;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 

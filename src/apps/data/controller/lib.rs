@@ -8,7 +8,7 @@
 //! | `context`, `pass`, `observe`, `write` | what passes share; one pass of any kind, its reads and its writes |
 //! | `postgres`, `mariadb`, `redis`, `bucket` | what each kind adds to a pass |
 //! | `bucket_route` | the edge's route to the buckets that serve browsers |
-//! | `backups` | the Jobs that dump databases, and [`Metrics`] |
+//! | `backups`, `metrics` | the Jobs that dump databases; the gauges of all backups |
 //! | `volume_backups` | the loop that backs up and fills volumes, key-value stores and buckets |
 //! | `capacity` | what is free on the nodes |
 //! | `slots` | keeps concurrent passes from starting too many Jobs |
@@ -26,6 +26,7 @@ mod copies;
 mod listing;
 mod location;
 mod mariadb;
+mod metrics;
 mod observe;
 mod pass;
 mod postgres;
@@ -37,5 +38,5 @@ mod volume_backups;
 mod waiting;
 mod write;
 
-pub use backups::Metrics;
+pub use metrics::Metrics;
 pub use term::run;

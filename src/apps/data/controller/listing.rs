@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_apps_core::api::{App, DatabaseBackup, MariaDb, Postgres, label};
+use bko_apps_core::api::{App, DatabaseBackup, label};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_data_core::dump::listing::{KEY, Listing, REQUEST, SECRET};
 use bko_apps_data_core::dump::{SEED, SEED_SECRET};
 use bko_apps_data_core::names::MANAGED_BY;
@@ -12,15 +13,15 @@ use bko_base::printable;
 use bko_base::write::Write;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::{Error, path};
-use bko_runtime::watches::{Cache, Metadata, Source};
-use futures::{FutureExt as _, StreamExt as _};
+use bko_runtime::watches::{Cache, Metadata};
+use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::core::ObjectMeta;
 use serde_json::json;
 
 use crate::context::Context;
-use crate::location;
+use crate::{backups, location};
 
 /// Projects that are listed at once.
 const PASSES: usize = 4;
@@ -32,7 +33,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Lists a project on request, and when one of its databases comes, goes, ends a backup or a base, or its
 /// log stops or goes on. It never ends.
 pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
-    let (databases, queue) = (Cache::<Postgres>::new(Source::of::<Postgres>()), Queue::default());
+    let queue = Queue::default();
     let own = queue.clone();
     apps.on_change(move |old, new| {
         if let Some(app) = new.filter(|new| request(&new.metadata) != old.and_then(|old| request(&old.metadata))) {
@@ -40,35 +41,25 @@ pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
         }
     });
     let (own, has_location) = (queue.clone(), !context.settings.config.backup.url.is_empty());
-    databases.on_change(move |old, new| {
+    let on_change = move |old: Option<BackupSource>, new: Option<BackupSource>| {
+        let (old, new) = (old.as_ref(), new.as_ref());
         if let Some(database) = new.or(old).filter(|_| has_location && old.map(news) != new.map(news)) {
             own.add(project_of(&database.metadata));
         }
-    });
-    let (mariadbs, own) = (Cache::<MariaDb>::new(Source::of::<MariaDb>()), queue.clone());
-    mariadbs.on_change(move |old, new| {
-        let last_dump = |it: &MariaDb| it.status.as_ref().and_then(|status| last_ended(&status.backups).cloned());
-        if let Some(database) = new.or(old).filter(|_| has_location && old.map(last_dump) != new.map(last_dump)) {
-            own.add(project_of(&database.metadata));
-        }
-    });
+    };
     let work = |project| pass(context.clone(), project).boxed();
-    futures::join!(
-        databases.watch(&context.server.client, None).for_each(async |_| ()),
-        mariadbs.watch(&context.server.client, None).for_each(async |_| ()),
-        queue.run(PASSES, &work),
-    );
+    futures::join!(backups::follow_databases(&context.server, on_change), queue.run(PASSES, &work));
 }
 
 fn request(app: &ObjectMeta) -> Option<&String> {
     app.annotations.as_ref()?.get(REQUEST)
 }
 
-/// What tells that the location has changed.
-fn news(database: &Postgres) -> (Option<&String>, Option<&String>, Option<&Time>) {
-    let (status, log) = (database.status.as_ref(), database.status.as_ref().and_then(|status| status.log.as_ref()));
-    let (dump, base) = (status.and_then(|it| last_ended(&it.backups)), log.and_then(|it| last_ended(&it.bases)));
-    (dump, base, log.and_then(|log| log.streaming_since.as_ref()))
+/// The parts of a database's status that change whenever the backup location does.
+fn news(source: &BackupSource) -> (Option<&String>, Option<&String>, Option<&Time>) {
+    let log = source.database().log.as_ref();
+    let base = log.and_then(|log| last_ended(&log.bases));
+    (last_ended(&source.data.backups), base, log.and_then(|log| log.streaming_since.as_ref()))
 }
 
 fn last_ended(backups: &[DatabaseBackup]) -> Option<&String> {
@@ -103,7 +94,7 @@ async fn list(context: &Context, project: &Key) -> Result<Next, Error> {
     let stored = secret(context, namespace, SECRET).await?;
     let old = stored.as_ref().and_then(Listing::of).unwrap_or_default();
     let listed_at = Some(context.server.clock.now());
-    let new = match location::dumps(context, namespace, &seed.0).await {
+    let new = match location::list(context, namespace, &seed.0).await {
         Ok(found) => Listing { request, listed_at, ..found },
         Err(error) => Listing { request, problem: Some(printable::line(&one_line(&error), 600)), ..old.clone() },
     };

@@ -1,12 +1,13 @@
 //! Reads what a project has in the backup location. IO: that location, and the Secret with its key.
 
-pub(crate) mod data;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::DatabaseBackup;
+use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::restic;
+use bko_base::dns;
 use bko_apps_data_core::dump::listing::{Listing, Log, MOST, MOST_OF_LOGS};
 use bko_apps_data_core::dump::{self, About, DUMP};
 use bko_apps_data_core::location::FOLDER_BUCKET;
@@ -29,16 +30,27 @@ const UNFINISHED: (&str, &str) = ("Unfinished", "the backup's upload is in progr
 const UNRECORDED: (&str, &str) = ("Unrecorded", "the backup has no record, so it cannot be restored");
 const NEWER: (&str, &str) = ("Newer", "the backup was written by a newer version of the platform");
 
-/// The dumps and the log of each database that the project has or had, and the backups of its other data.
-pub(crate) async fn dumps(context: &Context, namespace: &str, seed: &[u8]) -> Result<Listing> {
+/// How many snapshots a listing has at most, so that it fits into a Secret beside the dumps.
+const MOST_SNAPSHOTS: usize = 1200;
+
+/// The folder with the backups of one object.
+struct Folder {
+    kind: DataKind,
+    name: String,
+    place: Place,
+}
+
+/// The backups of all data that the project has or had, and the log of each database.
+pub(crate) async fn list(context: &Context, namespace: &str, seed: &[u8]) -> Result<Listing> {
     let root = open(context).await?;
     let project = root.below(&dump::folder(namespace, seed, ""))?;
     let secret = dump::secret(&context.settings.key, namespace, seed);
     let all = async {
-        let (databases, mariadbs) = list(&project, &secret).await?;
-        let logs = logs(&root.below(&dump::log::folder(namespace, seed, ""))?, &secret).await?;
-        let data = data::list(context, namespace, seed).await?;
-        Ok(Listing { databases, mariadbs, logs, data, ..Listing::default() })
+        let mut listing = Listing::default();
+        add_backups(&mut listing, dump_folders(&project).await?, MOST, &secret).await?;
+        listing.logs = logs(&root.below(&dump::log::folder(namespace, seed, ""))?, &secret).await?;
+        add_backups(&mut listing, restic_folders(&root, namespace, seed).await?, MOST_SNAPSHOTS, &secret).await?;
+        Ok(listing)
     };
     let listed = tokio::time::timeout(LIST_TIMEOUT, all).await;
     listed.ok().with_context(|| format!("cannot list {project} within {} s", LIST_TIMEOUT.as_secs()))?
@@ -76,27 +88,44 @@ async fn open(context: &Context) -> Result<Place> {
     Ok(folder)
 }
 
-type Dumps = BTreeMap<String, Vec<DatabaseBackup>>;
-
-/// The dumps of each Postgres, and those of each MariaDB.
-async fn list(project: &Place, secret: &str) -> Result<(Dumps, Dumps)> {
-    let mut databases = project.places().await?;
-    databases.retain(|name| names::check(name.strip_suffix(dump::MARIADB).unwrap_or(name)).is_ok());
-    databases.truncate(MOST);
-    let (share, mut postgres, mut mariadbs) = (MOST / databases.len().max(1), Dumps::new(), Dumps::new());
-    for database in databases {
-        let (place, mut dumps) = (project.below(&database)?, Vec::new());
-        for backup in place.backups().await?.into_iter().take(share) {
-            dumps.extend(describe(&place, backup, secret).await?);
-        }
-        if !dumps.is_empty() {
-            match database.strip_suffix(dump::MARIADB) {
-                Some(name) => mariadbs.insert(name.to_owned(), dumps),
-                None => postgres.insert(database, dumps),
-            };
+async fn dump_folders(project: &Place) -> Result<Vec<Folder>> {
+    let mut folders = Vec::new();
+    for folder in project.places().await? {
+        if let Some((kind, name)) = dump::database_of(&folder) {
+            folders.push(Folder { kind: kind.into(), name: name.into(), place: project.below(&folder)? });
         }
     }
-    Ok((postgres, mariadbs))
+    Ok(folders)
+}
+
+async fn restic_folders(root: &Place, namespace: &str, seed: &[u8]) -> Result<Vec<Folder>> {
+    let mut folders = Vec::new();
+    for kind in restic::Kind::ALL {
+        let names = root.below(&restic::folder(namespace, seed, kind, ""))?.places().await?;
+        for name in names.into_iter().filter(|name| dns::is_name(name)) {
+            let place = root.below(&restic::folder(namespace, seed, kind, &name))?;
+            folders.push(Folder { kind: kind.into(), name, place });
+        }
+    }
+    Ok(folders)
+}
+
+/// Lists the newest backups of each folder. The folders share `most` entries evenly.
+async fn add_backups(listing: &mut Listing, mut folders: Vec<Folder>, most: usize, secret: &str) -> Result<()> {
+    folders.truncate(most);
+    let share = most / folders.len().max(1);
+    for folder in folders {
+        let mut listed = Vec::new();
+        for backup in folder.place.backups().await? {
+            if listed.len() < share {
+                listed.extend(describe(&folder, &backup, secret).await?);
+            }
+        }
+        if !listed.is_empty() {
+            listing.insert(folder.kind, &folder.name, listed);
+        }
+    }
+    Ok(())
 }
 
 async fn logs(project: &Place, secret: &str) -> Result<BTreeMap<String, Log>> {
@@ -111,15 +140,27 @@ async fn logs(project: &Place, secret: &str) -> Result<BTreeMap<String, Log>> {
 }
 
 /// `None` for a file whose name no restore can ask for.
-async fn describe(place: &Place, backup: Backup, secret: &str) -> Result<Option<DatabaseBackup>> {
-    let name = backup.name.strip_suffix(DUMP).unwrap_or_default();
+async fn describe(folder: &Folder, backup: &Backup, secret: &str) -> Result<Option<DatabaseBackup>> {
+    let snapshots = restic::Kind::of(folder.kind);
+    let name = backup.name.strip_suffix(snapshots.map_or(DUMP, |_| restic::SUFFIX)).unwrap_or_default();
     let Some(begun) = dump::begun(name) else { return Ok(None) };
-    let (phase, message) = match &backup.state {
-        State::Good(record) => judge(place, record, secret).await?,
-        State::Unfinished => owned(UNFINISHED),
-        State::Unrecorded => owned(UNRECORDED),
-        State::Damaged => owned(DAMAGED),
-        State::Newer => owned(NEWER),
+    // The file of a snapshot holds only its password.
+    let mut bytes = backup.size.filter(|_| snapshots.is_none());
+    let (phase, message) = match (&backup.state, snapshots) {
+        (State::Good(record), None) => judge_dump(&folder.place, record, secret).await?,
+        (State::Good(record), Some(kind)) => match restic::About::parse(&record.about) {
+            Ok(about) if about.is_opened_by(secret) => {
+                bytes = Some(about.saved.contents.bytes);
+                let how = if about.proved { "read back from the backup location" } else { "but not verified" };
+                (about.state(), format!("{}, {how}", about.saved.contents.describe(kind)))
+            }
+            Ok(_) => owned(LOCKED),
+            Err(_) => unreadable(record, restic::FORMAT),
+        },
+        (State::Unfinished, _) => owned(UNFINISHED),
+        (State::Unrecorded, _) => owned(UNRECORDED),
+        (State::Damaged, _) => owned(DAMAGED),
+        (State::Newer, _) => owned(NEWER),
     };
     let ended = backup.record().and_then(|record| Timestamp::from_second(record.verified.as_second()).ok());
     Ok(Some(DatabaseBackup {
@@ -127,9 +168,9 @@ async fn describe(place: &Place, backup: Backup, secret: &str) -> Result<Option<
         phase: phase.into(),
         started_at: Some(Time(begun)),
         ended_at: ended.map(Time),
-        bytes: backup.size.and_then(|size| size.try_into().ok()),
+        bytes: bytes.and_then(|bytes| bytes.try_into().ok()),
         message: Some(message),
-        ..DatabaseBackup::default()
+        request: None,
     }))
 }
 
@@ -137,11 +178,13 @@ fn owned((phase, message): (&'static str, &str)) -> (&'static str, String) {
     (phase, message.into())
 }
 
-async fn judge(place: &Place, record: &Record, secret: &str) -> Result<(&'static str, String)> {
-    let Ok(about) = About::parse(&record.about) else {
-        let is_newer = record.about["format"].as_u64().is_some_and(|format| format > dump::FORMAT.into());
-        return Ok(owned(if is_newer { NEWER } else { DAMAGED }));
-    };
+/// The phase and the message of a backup whose record cannot be read, given the latest `format` that is known.
+fn unreadable(record: &Record, format: u32) -> (&'static str, String) {
+    owned(if record.about["format"].as_u64() > Some(format.into()) { NEWER } else { DAMAGED })
+}
+
+async fn judge_dump(place: &Place, record: &Record, secret: &str) -> Result<(&'static str, String)> {
+    let Ok(about) = About::parse(&record.about) else { return Ok(unreadable(record, dump::FORMAT)) };
     let opens = match about.is_opened_by(secret) {
         Some(opens) => opens,
         None => place.read(&record.name).await?.is_opened_by(&Identity::from_hex(secret)?).await?,

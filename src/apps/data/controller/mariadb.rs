@@ -4,7 +4,7 @@ use bko_apps_core::api::{AddonStatus, MariaDb};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_data_core::mariadb;
 use bko_apps_data_core::pass::Plan;
-use bko_apps_data_core::postgres::Jobs;
+use bko_apps_data_core::backups::dump::Jobs;
 use bko_apps_data_core::project::Project;
 
 use crate::backups;
@@ -21,6 +21,6 @@ impl Addon for MariaDb {
     async fn plan(&self, context: &Context, project: &Project) -> Result<Plan, Stop> {
         let (config, now) = (&context.settings.config, context.server.clock.now());
         let decide = |jobs: &Jobs| mariadb::plan(self, project, jobs, config, now);
-        Ok(backups::plan(context, &self.as_database(), decide).await?)
+        Ok(backups::plan(context, &self.into(), None, decide).await?)
     }
 }

@@ -1,14 +1,16 @@
 //! The pass of a database. IO: the API server, and the system's randomness.
 
 use bko_apps_core::api::{AddonStatus, Postgres};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_data_core::names;
 use bko_apps_data_core::pass::Plan;
-use bko_apps_data_core::postgres::{self, Certificate, Jobs};
+use bko_apps_data_core::postgres::{self, Certificate};
+use bko_apps_data_core::backups::dump::Jobs;
 use bko_apps_data_core::project::Project;
 use bko_runtime::queue::Key;
 
-use crate::backups;
+use crate::{backups, copies};
 use crate::context::{Context, Stop};
 use crate::pass::Addon;
 
@@ -23,7 +25,9 @@ impl Addon for Postgres {
         let certificate = certificate(&Key::of(&self.metadata))?;
         let (config, now) = (&context.settings.config, context.server.clock.now());
         let decide = |jobs: &Jobs| postgres::plan(self, project, &certificate, jobs, config, now);
-        Ok(backups::plan(context, self, decide).await?)
+        let source = BackupSource::from(self);
+        let original = if source.pending_recovery().is_some() { copies::source(context, self).await? } else { None };
+        Ok(backups::plan(context, &source, original, decide).await?)
     }
 }
 

@@ -20,7 +20,7 @@ use kube::core::ObjectMeta;
 use tokio::sync::{Mutex, Notify};
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::backups::Metrics;
+use crate::metrics::Metrics;
 use crate::context::Context;
 use crate::pass::{self, Addon};
 use crate::waiting::Waiting;
@@ -42,7 +42,7 @@ pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
     let [databases, stores, buckets, mariadbs] =
         [Source::of::<Postgres>(), Source::of::<Redis>(), Source::of::<ObjectBucket>(), Source::of::<MariaDb>()]
             .map(changes);
-    let (around, data) = (Surroundings::new(), metrics.data.clone());
+    let (around, data) = (Surroundings::new(), metrics.clone());
     let shared = Vec::from_iter(around.parts.iter().chain([&around.apps]));
     let by_kind: [_; AddonKind::ALL.len()] = [
         (AddonKind::Postgres, &databases),

@@ -1,8 +1,7 @@
 //! The controller loop that backs up and restores volumes, buckets and Redis stores, the *backup sources*.
 //!
-//! In: watches of these three kinds. Out: the writes that [`volume_backups::plan`] decides on. IO: the API server.
+//! In: watches of these three kinds. Out: the writes that [`restic::plan`] decides on. IO: the API server.
 
-mod metrics;
 mod observe;
 mod orphans;
 
@@ -14,7 +13,8 @@ use bko_apps_data_core::dump::SEED_SECRET;
 use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_apps_data_core::pass::{Plan, State, Write};
 use bko_apps_data_core::restic::Kind;
-use bko_apps_data_core::volume_backups::{self, BackupSource, Observed, kind_name};
+use bko_apps_data_core::backups::restic::{self, Observed};
+use bko_apps_core::backup_source::BackupSource;
 use bko_base::names::RESTORING;
 use bko_base::object::Live;
 use bko_base::write::Write as Request;
@@ -26,9 +26,9 @@ use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use self::metrics::Metrics;
 use self::observe::Reader;
 use crate::context::{Context, Stop};
+use crate::metrics::Metrics;
 use crate::waiting::Loop;
 use crate::write::Writer;
 
@@ -72,7 +72,6 @@ impl SourceObject for ObjectBucket {
 
 /// Runs the loops of all three kinds until the future is dropped.
 pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>, metrics: Metrics) {
-    let _shown = metrics.while_leading();
     futures::join!(
         serve::<Volume>(context, apps, metrics.clone()),
         serve::<Redis>(context, apps, metrics.clone()),
@@ -88,9 +87,9 @@ async fn serve<K: SourceObject>(context: &Arc<Context>, apps: &Cache<Metadata>, 
     objects.on_change(move |old, new| {
         let (old, new) = (old.map(K::source), new.map(K::source));
         let Some(last) = new.as_ref().or(old.as_ref()) else { return };
-        let is_news = old.as_ref().zip(new.as_ref()).is_none_or(|(old, new)| !old.is_like(new));
+        let is_news = old.as_ref().zip(new.as_ref()).is_none_or(|(old, new)| !restic::is_unchanged(old, new));
         metrics.show(last, new.is_some());
-        if is_news && !volume_backups::is_idle(last, &settings.config) {
+        if is_news && !restic::is_idle(last, &settings.config) {
             own.add(Key::of(&last.metadata));
         }
     });
@@ -112,8 +111,8 @@ async fn serve<K: SourceObject>(context: &Arc<Context>, apps: &Cache<Metadata>, 
 async fn pass<K: SourceObject>(context: Arc<Context>, queue: Queue, key: Key) -> Next {
     reconcile::<K>(&context, &queue, &key).await.unwrap_or_else(|stop| {
         if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
-            let kind = kind_name(K::KIND);
-            tracing::warn!(object.kind = kind, object.name = %key, error, "cannot manage backups, trying again");
+            let kind = K::kind(&());
+            tracing::warn!(object.kind = %kind, object.name = %key, error, "cannot manage backups, trying again");
         }
         Next::Retry
     })
@@ -131,7 +130,7 @@ async fn reconcile<K: SourceObject>(context: &Context, queue: &Queue, key: &Key)
         return Ok(Next::Done);
     }
     let source = object.source();
-    if volume_backups::is_idle(&source, &context.settings.config) {
+    if restic::is_idle(&source, &context.settings.config) {
         return Ok(Next::Done);
     }
     let observed = match reader.observe(&source).await {
@@ -166,7 +165,7 @@ async fn decide(
     mut observed: Observed,
 ) -> Result<Plan, Stop> {
     for _ in 0..DECISIONS {
-        let Some(plan) = volume_backups::plan(source, &observed, &context.settings, context.server.clock.now()) else {
+        let Some(plan) = restic::plan(source, &observed, &context.settings, context.server.clock.now()) else {
             observed.site = Some(reader.site().await?);
             continue;
         };
@@ -192,7 +191,7 @@ async fn first_refused(context: &Context, plan: &Plan) -> Result<Option<(Request
         {
             let request = Request::Create(object.clone());
             match context.writer().dry_run().send(&request).await {
-                Err(error) if observe::is_refusal(&error) => return Ok(Some((request, error))),
+                Err(error) if crate::backups::is_refusal(&error) => return Ok(Some((request, error))),
                 other => drop(other?),
             }
         }

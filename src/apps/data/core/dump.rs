@@ -46,8 +46,16 @@ pub fn folder(namespace: &str, seed: &[u8], database: &str) -> String {
 
 /// The [`folder`] of a database of either kind.
 pub fn folder_of(kind: AddonKind, namespace: &str, seed: &[u8], database: &str) -> String {
-    let suffix = if kind == AddonKind::MariaDb { MARIADB } else { "" };
+    let suffix = kind.engine().map_or("", |engine| engine.folder_suffix);
     folder(namespace, seed, &format!("{database}{suffix}"))
+}
+
+/// The kind and the name of the database whose dumps lie in a folder. `folder` is the last part of [`folder_of`].
+pub fn database_of(folder: &str) -> Option<(AddonKind, &str)> {
+    AddonKind::ALL.into_iter().find_map(|kind| {
+        let name = folder.strip_suffix(kind.engine()?.folder_suffix)?;
+        crate::names::check(name).is_ok().then_some((kind, name))
+    })
 }
 
 /// The secret of the age key that opens a project's dumps, in hex. `key` is the installation's.
@@ -129,6 +137,15 @@ mod tests {
         let own = secret(b"key", "app-shop", b"abc");
         assert_eq!(own, keyed(b"key", "dumps app-shop 616263"));
         assert!(own != secret(b"key", "app-shop", b"abd") && own != secret(b"key", "app-blog", b"abc"));
+    }
+
+    #[test]
+    fn the_name_of_a_folder_gives_its_database() {
+        for kind in AddonKind::ALL.into_iter().filter(|kind| kind.is_database()) {
+            let folder = folder_of(kind, "app-shop", b"abc", "db");
+            assert_eq!(database_of(folder.split('/').nth(3).unwrap()), Some((kind, "db")));
+        }
+        assert_eq!(database_of("db.other"), None);
     }
 
     #[test]

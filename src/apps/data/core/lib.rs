@@ -7,12 +7,13 @@
 //! | [`names`] | the names of what each is made of |
 //! | [`project`], [`pass`] | what was observed; the plan for one add-on, with its status and its finalizer |
 //! | [`postgres`], [`mariadb`], [`redis`] | what a spec means, and the plan of each kind |
+//! | `database` | what the plans of the SQL databases share |
 //! | [`bucket`] | a bucket's name in Garage, its key, its usage, and the bodies of its S3 requests |
 //! | `resize` | keeps a server at its last size while a new one fits no node |
 //! | `jobs`, `job_failure` | the runner of all Jobs that touch data; how such a Job reports a failure |
 //! | [`dump`] | where the dumps of a database lie, and what their Jobs are told |
 //! | [`restic`] | the same for the backups of volumes, buckets and key-value stores |
-//! | [`volume_backups`], [`unfilled`] | the plan for those backups, and the state of an add-on that waits for one |
+//! | [`backups`], [`unfilled`] | the plan for the backups and restores of all kinds; the state of an add-on that waits for one |
 //! | [`rehearsal`], [`rehearsal_agent`] | the plan for a rehearsal, and the arguments of our containers in its pods |
 //! | [`rehearsal_report`] | a rehearsal's report in words, for a terminal, a forge and a page |
 //! | [`location`], [`whereabouts`] | what lets a container reach the backup location; which one has the backups of a status |
@@ -23,6 +24,7 @@
 pub mod backups;
 pub mod bucket;
 pub mod collations;
+mod database;
 mod disk;
 pub mod dump;
 mod health;
@@ -52,6 +54,3 @@ pub mod unfilled;
 pub mod whereabouts;
 
 pub use self::jobs::slots::is_free as is_slot_free;
-// The paths under which these modules were released.
-pub use self::backups::{restic as holding, restic as volume_backups};
-pub use self::{rehearsal as stage, rehearsal_agent as scratch};

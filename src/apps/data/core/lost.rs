@@ -32,23 +32,15 @@ fn secret(pass: &Pass<'_>) -> String {
     }
 }
 
-/// A shell command that succeeds while the disk has the files of a server.
-fn finds_data(kind: AddonKind) -> String {
-    let files = match kind {
-        // In the middle of a change of the major version, the folder has the version in its name.
-        AddonKind::Postgres => "data*/PG_VERSION",
-        // While an import replaces the data, the folder is `data.imported`.
-        AddonKind::MariaDb => "data*/mysql",
-        AddonKind::Redis | AddonKind::ObjectBucket => "appendonly*",
-    };
-    // A finished import of MariaDB is renamed to `data`, so it is looked for first.
-    let imported = if kind == AddonKind::MariaDb { format!("test -d {DISK}/data.imported || ") } else { String::new() };
-    format!("(set -- {DISK}/{files}; {imported}test -e \"$1\")")
+/// A shell command that succeeds while the disk has a file that matches `pattern`, or has the folder `interim`, which
+/// an import is about to rename. `interim` may be empty.
+pub(crate) fn finds(pattern: &str, interim: &str) -> String {
+    let interim = if interim.is_empty() { String::new() } else { format!("test -d {DISK}/{interim} || ") };
+    format!("(set -- {DISK}/{pattern}; {interim}test -e \"$1\")")
 }
 
 /// Makes each container of a server's pod refuse a wiped disk, and ends a server whose disk is wiped while it runs.
-pub(crate) fn guard(pass: &Pass<'_>, pod: &mut PodSpec) {
-    let finds_data = finds_data(pass.kind);
+pub(crate) fn guard(pass: &Pass<'_>, pod: &mut PodSpec, finds_data: &str) {
     let check = format!(
         "if [ -n \"${{HAS_DATA:-}}\" ] && ! {finds_data}; then\n  \
          echo 'error: the disk no longer has the data of this server' >&2\n  exit {EXIT_CODE}\nfi\n"

@@ -1,9 +1,10 @@
-//! Plans a MariaDB database: one server from the stock image. Its dumps are planned like those of a Postgres.
+//! Plans a MariaDB database: one server from the stock image.
 //!
 //! In: a `MariaDB` object, its observed project and its Jobs. Out: the writes for its Secret, server, Jobs and status.
 //! IO: none.
 
-use bko_apps_core::api::{MariaDb, MariaDbSpec, MariaDbStatus, PostgresStatus};
+use bko_apps_core::api::{AddonStatus, DataStatus, DatabaseLog, MariaDb, MariaDbSpec, MariaDbStatus};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::object::Live;
@@ -11,12 +12,12 @@ use bko_workload::parts::{empty_dir, secret_variable, variable};
 use jiff::Timestamp;
 
 use crate::pass::{Pass, Plan, State};
-use crate::backups::dump as backups;
-use crate::postgres::{DEFAULT_STORAGE, Jobs, OWNER};
+use crate::backups::dump::{self, Jobs};
+use crate::database::{self, Credentials, DEFAULT_STORAGE, Database, OWNER};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
-use crate::{lost, names, network, quota, resize, sleep};
+use crate::{lost, names, resize, sleep};
 
 /// The arguments of `mariadb-dump` for a backup or an export, after those that connect it.
 pub const DUMP_ARGUMENTS: [&str; 9] = [
@@ -64,25 +65,35 @@ fn resolve(spec: &MariaDbSpec, version: &str, config: &Config) -> Result<Wanted,
     Wanted::new(image, spec.size.as_ref(), 256 * MI, Some(storage), config)
 }
 
+impl Database for MariaDb {
+    type Status = MariaDbStatus;
+
+    fn status(&self) -> Option<&MariaDbStatus> {
+        self.status.as_ref()
+    }
+
+    fn common(status: &mut MariaDbStatus) -> &mut AddonStatus {
+        &mut status.addon
+    }
+
+    fn with_status(&self, status: MariaDbStatus) -> BackupSource {
+        BackupSource::from(&Self { status: Some(status), ..self.clone() })
+    }
+
+    fn record_backups(status: &mut MariaDbStatus, data: DataStatus, _: Option<DatabaseLog>) {
+        (status.backups, status.last_good_backup) = (data.backups, data.last_good_backup);
+        status.observed_backup_request = data.observed_backup_request;
+    }
+}
+
 /// The next writes. A deleted database keeps running while its app uses it, and until it has its final backup.
 pub fn plan(mariadb: &MariaDb, project: &Project, jobs: &Jobs, config: &Config, now: Timestamp) -> Plan {
     let mut pass = Pass::new(KIND, &mariadb.metadata, project, config, now);
-    let (database, bound) = (mariadb.as_database(), pass.bound());
-    if pass.is_deleted() && bound.is_none() && backups::let_go(&mut pass, &database, jobs) {
+    let source = BackupSource::from(mariadb);
+    if dump::let_go(&mut pass, &source, jobs) {
         return leave(pass, mariadb);
     }
-    let mut status = mariadb.status.clone().unwrap_or_default();
-    let may_sleep = !backups::need_server(&pass, &database, &PostgresStatus::from(status.clone()));
-    let server = lost::hold(&mut pass, &mut status.addon).unwrap_or_else(|| {
-        let server = serve(&mut pass, &mariadb.spec, &mut status, may_sleep).unwrap_or_else(|problem| problem);
-        lost::judge(&mut pass, &mut status.addon, server)
-    });
-    let mut status = PostgresStatus::from(status);
-    let (state, after) = backups::keep(&mut pass, &database, &mut status, jobs, server);
-    let status = MariaDbStatus::from(status);
-    let mut plan = pass.finish(&bound.unwrap_or(state), mariadb.status.as_ref(), status, |status| &mut status.addon);
-    plan.writes.extend(after);
-    plan
+    database::keep(pass, mariadb, jobs, |pass, status| serve(pass, &mariadb.spec, status, !dump::needs_server(&source)))
 }
 
 /// The claim with the data that lies under the database's name.
@@ -110,24 +121,9 @@ fn serve(pass: &mut Pass<'_>, spec: &MariaDbSpec, status: &mut MariaDbStatus, ma
     status.version = Some(version.clone());
     let wanted = resize::choose(pass, wanted, 1, &mut status.addon)?;
     let (service, secret) = (KIND.server(pass.name), names::database_secret(KIND, pass.name));
-    let servers = vec![wanted.resources()];
-    network::check_service(pass, &service)?;
-    quota::check_servers(pass, &status.addon.servers, &servers)?;
-
-    let (password, host) = (server::kept_password(pass, &secret)?, names::host(&service, pass.namespace));
-    let (port, uri) = (PORT.to_string(), format!("mysql://{OWNER}:{password}@{host}:{PORT}/{OWNER}"));
-    let keys: [(&str, &str); 6] = [
-        ("username", OWNER),
-        ("password", password),
-        ("host", &host),
-        ("port", &port),
-        ("dbname", OWNER),
-        ("uri", &uri),
-    ];
-    pass.keep_secret(secret.clone(), "kubernetes.io/basic-auth", &keys)?;
-    status.addon.servers = servers;
-    status.addon.endpoint = Some(format!("{host}:{PORT}"));
-    status.addon.credentials_secret = Some(secret.clone());
+    database::reserve(pass, &mut status.addon, &service, vec![wanted.resources()])?;
+    let credentials = Credentials::of_own_server(pass, "mysql", &service, PORT)?;
+    credentials.keep(pass, &mut status.addon, None)?;
     if may_sleep && let Some(asleep) = sleep::keep(pass, &status.addon) {
         return Ok(asleep);
     }
@@ -147,7 +143,9 @@ fn serve(pass: &mut Pass<'_>, spec: &MariaDbSpec, status: &mut MariaDbStatus, ma
         ],
         // It also succeeds if the server refuses the login, as after the app has changed its own password.
         probe: format!("exec mariadb-admin {LOCAL_ARGUMENTS} ping"),
-        password,
+        // While an import replaces the data, the folder is `data.imported`, which is then renamed to `data`.
+        finds_data: lost::finds("data*/mysql", "data.imported"),
+        password: &credentials.password,
         volumes: vec![(SOCKETS, empty_dir("sockets", None)), ("/tmp", empty_dir("tmp", None))],
         claim_annotations: vec![(VERSION, version.as_str())],
         allows_backups: true,
@@ -170,11 +168,10 @@ fn settings(wanted: &Wanted) -> String {
 fn leave(mut pass: Pass<'_>, mariadb: &MariaDb) -> Plan {
     let spec = &mariadb.spec;
     // A database that was refused has never had the data under its name. A deletion may overtake the first status.
-    let was_seen = pass.metadata.finalizers.iter().flatten().any(|one| one == names::FINALIZER);
     let is_accepted =
         choose_version(&pass, spec, None).is_ok_and(|version| resolve(spec, &version, pass.config).is_ok());
     let was_served =
-        mariadb.status.as_ref().is_some_and(|status| status.version.is_some()) || (was_seen && is_accepted);
+        mariadb.status.as_ref().is_some_and(|status| status.version.is_some()) || (pass.has_finalizer() && is_accepted);
     let deletes_data = was_served && pass.deletes_data(spec.deletion_policy.as_deref() == Some("Delete"));
     let name = pass.name;
     server::remove(&mut pass, &KIND.server(name), deletes_data);

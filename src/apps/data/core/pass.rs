@@ -127,6 +127,13 @@ pub struct Plan {
     pub awaits_slot: bool,
 }
 
+impl Plan {
+    /// Asks for another pass after at most this time.
+    pub(crate) fn again_within(&mut self, after: Duration) {
+        self.again = Some(self.again.map_or(after, |asked| asked.min(after)));
+    }
+}
+
 /// The inputs of a pass over one add-on, and the plan that the pass builds.
 pub struct Pass<'a> {
     /// The add-on's kind.
@@ -158,8 +165,8 @@ impl<'a> Pass<'a> {
     ) -> Self {
         let [name, namespace] = [&metadata.name, &metadata.namespace].map(|text| text.as_deref().unwrap_or_default());
         let mut pass = Self { kind, metadata, name, namespace, project, config, now, plan: Plan::default() };
-        let finalizers = metadata.finalizers.clone().unwrap_or_default();
-        if !pass.is_deleted() && !finalizers.iter().any(|one| one == FINALIZER) {
+        if !pass.is_deleted() && !pass.has_finalizer() {
+            let finalizers = metadata.finalizers.clone().unwrap_or_default();
             pass.write(Write::Finalizers([finalizers, vec![FINALIZER.into()]].concat()));
         }
         pass
@@ -178,6 +185,11 @@ impl<'a> Pass<'a> {
     /// Whether the add-on's deletion has been requested.
     pub fn is_deleted(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
+    }
+
+    /// Whether an earlier pass has added our finalizer.
+    pub(crate) fn has_finalizer(&self) -> bool {
+        self.metadata.finalizers.iter().flatten().any(|one| one == FINALIZER)
     }
 
     /// Whether the data is deleted with the add-on: by its deletion policy, by an annotation, or in a preview.
@@ -203,7 +215,7 @@ impl<'a> Pass<'a> {
 
     /// Asks for another pass after at most this time.
     pub fn again(&mut self, after: Duration) {
-        self.plan.again = Some(self.plan.again.map_or(after, |asked| asked.min(after)));
+        self.plan.again_within(after);
     }
 
     /// Records an Event. It belongs after the write that keeps the next pass from repeating it.

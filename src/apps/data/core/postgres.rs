@@ -1,8 +1,10 @@
-//! The plan for a database.
+//! Plans a PostgreSQL database, which the platform, CloudNativePG or somebody else runs.
+//!
+//! In: a `Postgres`, its observed project and its Jobs. Out: the writes for its Secrets, servers, Jobs and status.
+//! IO: none.
 
 mod builtin;
 mod cnpg;
-mod credentials;
 pub(crate) mod extensions;
 pub(crate) mod external;
 pub(crate) mod replication;
@@ -11,28 +13,46 @@ pub(crate) mod spec;
 mod tests;
 pub mod upgrade;
 
-use bko_apps_core::api::{Postgres, PostgresStatus};
+use bko_apps_core::api::{AddonStatus, DataStatus, DatabaseLog, Postgres, PostgresStatus};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use jiff::Timestamp;
 
-pub use crate::backups::dump::{
-    DATABASE, Jobs, LOG, LOG_OF, ROLE, Source, Streamers, check as check_backups, due as backup_due, has_failed,
-    has_log_failed, log_trouble, trouble as backup_trouble,
-};
-pub(crate) use crate::backups::dump::{DatabaseToCopy, Load};
 pub use self::builtin::Certificate;
-use self::credentials::Credentials;
-pub use self::credentials::{OWNER, PORT};
 pub use self::external::{check_ca, check_url};
 pub use self::replication::SCRIPT as REPLICATION_SCRIPT;
-pub(crate) use self::spec::DEFAULT_STORAGE;
 pub use self::spec::{DEFAULT_VERSION, Provider, check, newest_version};
-use crate::backups::dump as backups;
-use crate::names;
+use crate::backups::dump::{self, Jobs};
+pub use crate::database::OWNER;
+use crate::database::{self, Credentials, Database};
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
-use crate::{lost, network, quota, resize, server, sleep};
+use crate::{names, resize, server, sleep};
+
+/// The port on which a server listens.
+pub const PORT: u16 = AddonKind::Postgres.endpoint().unwrap().port;
+
+impl Database for Postgres {
+    type Status = PostgresStatus;
+
+    fn status(&self) -> Option<&PostgresStatus> {
+        self.status.as_ref()
+    }
+
+    fn common(status: &mut PostgresStatus) -> &mut AddonStatus {
+        &mut status.addon
+    }
+
+    fn with_status(&self, status: PostgresStatus) -> BackupSource {
+        BackupSource::from(&Self { status: Some(status), ..self.clone() })
+    }
+
+    fn record_backups(status: &mut PostgresStatus, data: DataStatus, log: Option<DatabaseLog>) {
+        (status.backups, status.last_good_backup) = (data.backups, data.last_good_backup);
+        (status.observed_backup_request, status.log) = (data.observed_backup_request, log);
+    }
+}
 
 /// The next writes. `new` is for a server that has no certificate yet.
 pub fn plan(
@@ -44,30 +64,26 @@ pub fn plan(
     now: Timestamp,
 ) -> Plan {
     let mut pass = Pass::new(AddonKind::Postgres, &database.metadata, project, config, now);
-    let bound = pass.bound();
-    if pass.is_deleted() && bound.is_none() && backups::let_go(&mut pass, database, jobs) {
+    let source = BackupSource::from(database);
+    if dump::let_go(&mut pass, &source, jobs) {
         return leave(pass, database);
     }
     if let Some(write) = upgrade::conclude(database) {
         return Plan { writes: vec![write], ..Plan::default() };
     }
-    let mut status = database.status.clone().unwrap_or_default();
-    let server = lost::hold(&mut pass, &mut status.addon).unwrap_or_else(|| {
-        upgrade::advance(&mut pass, database, &mut status);
-        let server = serve(&mut pass, database, &mut status, new).unwrap_or_else(|problem| problem);
-        lost::judge(&mut pass, &mut status.addon, server)
-    });
-    let (state, after) = backups::keep(&mut pass, database, &mut status, jobs, server);
-    let mut plan = pass.finish(&bound.unwrap_or(state), database.status.as_ref(), status, |status| &mut status.addon);
-    plan.writes.extend(after);
-    plan
+    database::keep(pass, database, jobs, |pass, status| {
+        upgrade::advance(pass, database, status);
+        serve(pass, database, status, new, !dump::needs_server(&source))
+    })
 }
 
+/// Creates or updates the Secret and the servers, fills in `status`, and returns the servers' state.
 fn serve(
     pass: &mut Pass<'_>,
     database: &Postgres,
     status: &mut PostgresStatus,
     new: &Certificate,
+    may_sleep: bool,
 ) -> Result<State, State> {
     let (provider, version) = spec::choose(pass, &database.spec, status)?;
     let wanted = spec::resolve(&database.spec, provider, &version, pass.config)?;
@@ -75,23 +91,17 @@ fn serve(
     (status.provider, status.version) = (Some(provider.name().into()), wanted.as_ref().map(|_| version.clone()));
     let count = usize::try_from(database.spec.instances.unwrap_or(1)).unwrap_or(1);
     let wanted = wanted.map(|wanted| resize::choose(pass, wanted, count, &mut status.addon)).transpose()?;
+    let service = names::postgres_service(pass.name);
     if let Some(wanted) = &wanted {
-        let servers = vec![wanted.resources(); count];
-        network::check_service(pass, &names::postgres_service(pass.name))?;
-        quota::check_servers(pass, &status.addon.servers, &servers)?;
-        status.addon.servers = servers;
+        database::reserve(pass, &mut status.addon, &service, vec![wanted.resources(); count])?;
     }
     let credentials = match provider {
         Provider::External => external::credentials(pass, &database.spec)?,
-        _ => Credentials::of_own_server(pass)?,
+        _ => Credentials::of_own_server(pass, "postgresql", &service, PORT)?,
     };
-    credentials.keep(pass, (provider == Provider::Cnpg).then_some(cnpg::RELOAD))?;
-    status.addon.endpoint = Some(credentials.endpoint());
-    status.addon.credentials_secret = Some(names::postgres_secret(pass.name));
+    credentials.keep(pass, &mut status.addon, (provider == Provider::Cnpg).then_some(cnpg::RELOAD))?;
     let Some(wanted) = wanted else { return Ok(external::state()) };
-    if !backups::need_server(pass, database, status)
-        && let Some(asleep) = sleep::keep(pass, &status.addon)
-    {
+    if may_sleep && let Some(asleep) = sleep::keep(pass, &status.addon) {
         return Ok(asleep);
     }
     let extensions = &database.spec.extensions;
@@ -106,10 +116,9 @@ fn serve(
 /// A pass writes the status last, and a deletion makes that write fail. So without it, the spec is judged again.
 fn was_served(pass: &Pass<'_>, database: &Postgres) -> bool {
     let (spec, status) = (&database.spec, database.status.clone().unwrap_or_default());
-    let was_seen = pass.metadata.finalizers.iter().flatten().any(|one| one == names::FINALIZER);
     let is_accepted = spec::choose(pass, spec, &status)
         .is_ok_and(|(provider, version)| spec::resolve(spec, provider, &version, pass.config).is_ok());
-    status.provider.is_some() || (was_seen && is_accepted)
+    status.provider.is_some() || (pass.has_finalizer() && is_accepted)
 }
 
 /// Its data goes only if that was asked for. The Secret goes last, since kept data needs it.

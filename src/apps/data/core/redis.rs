@@ -152,6 +152,7 @@ fn serve(pass: &mut Pass<'_>, spec: &RedisSpec, status: &mut AddonStatus) -> Res
             secret_variable("VALKEYCLI_AUTH", &secret, "password"),
         ],
         probe: probe(spec),
+        finds_data: lost::finds("appendonly*", ""),
         password,
         volumes: Vec::new(),
         claim_annotations: Vec::from_iter(restore.is_some().then_some((annotation::UNFILLED, "true"))),

@@ -44,6 +44,11 @@ impl Kind {
     /// Each of them.
     pub const ALL: [Self; 3] = [Self::Volume, Self::Bucket, Self::Redis];
 
+    /// The format of the snapshots of a kind of data, or `None` if restic does not back that kind up.
+    pub fn of(kind: DataKind) -> Option<Self> {
+        Self::ALL.into_iter().find(|format| DataKind::from(*format) == kind)
+    }
+
     /// Its name in a [`folder`].
     pub fn word(self) -> &'static str {
         match self {

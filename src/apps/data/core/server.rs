@@ -59,6 +59,8 @@ pub(crate) struct Server<'a> {
     pub(crate) env: Vec<EnvVar>,
     /// A shell script that succeeds while the server answers.
     pub(crate) probe: String,
+    /// A shell command that succeeds while the disk has the server's files.
+    pub(crate) finds_data: String,
     /// The password. The pod is annotated with its hash, so that a new password restarts the server.
     pub(crate) password: &'a str,
     /// The volumes other than the data volume, each with its mount path.
@@ -86,7 +88,7 @@ impl Server<'_> {
         mut pod: PodSpec,
     ) -> Result<State, State> {
         if self.wanted.storage.is_some() {
-            lost::guard(pass, &mut pod);
+            lost::guard(pass, &mut pod, &self.finds_data);
         }
         let has_init = pod.init_containers.is_some();
         let remark = self.keep_claim(pass, live)?;

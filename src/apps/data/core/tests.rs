@@ -15,7 +15,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::pass::{Plan, Write};
-use crate::postgres::{self, Certificate, Jobs};
+use crate::backups::dump::Jobs;
+use crate::postgres::{self, Certificate};
 use crate::project::{Project, released, text};
 use crate::redis;
 

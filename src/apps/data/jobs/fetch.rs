@@ -145,7 +145,7 @@ fn choose<'a>(backups: &'a [Backup], order: &Order) -> Result<(&'a Record, Optio
 }
 
 fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup], order: &Order) -> Result<&'a Record, Failure> {
-    let verb = if order.is_mariadb { "mariadb" } else { "pg" };
+    let verb = order.kind().verb();
     let good: Vec<&str> = proved(backups).take(15).collect();
     let hint = match good.is_empty() {
         true => format!("no backup is verified; `bko-install app {verb} backups` lists all backups"),

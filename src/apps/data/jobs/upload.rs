@@ -31,7 +31,7 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         is_proved: unproved.is_none(),
         key: Some(taken.key),
         recipients: job.recipients()?.iter().map(ToString::to_string).collect(),
-        // A MariaDB has none.
+        // Only PostgreSQL has them.
         settings: settings.filter(|sealed| !sealed.is_empty()),
     };
     let recorded = retention::mark(about.to_value(), about.is_proved);

@@ -11,7 +11,7 @@ use bko_apps_core::api::{
 };
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::unfilled::{self, EMPTY, RESTORE_FAILED};
-use bko_apps_data_core::volume_backups::{self, BackupSource};
+use bko_apps_core::backup_source::BackupSource;
 use bko_base::clock::Clock;
 use bko_base::{condition, dns, json, printable};
 use kube::api::{DynamicObject, Patch, PatchParams};
@@ -69,7 +69,7 @@ impl BackupSettings {
         let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
         let (schedule, retention) = (given(&self.schedule), given(&self.retention));
         let backups = DataBackups { enabled: self.enabled, schedule, retention };
-        volume_backups::check(&backups).map(|()| backups).map_err(usage)
+        bko_apps_data_core::backups::check(&backups).map(|()| backups).map_err(usage)
     }
 
     /// As a merge patch of `spec.backups`.
@@ -150,7 +150,7 @@ pub(crate) async fn get(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Da
         restored: condition::find_true(conditions, RESTORED).map(|restored| restored.message.clone()),
         schedule: condition::find(conditions, BACKUPS).map(|backups| backups.message.clone()),
         settings: backup_source.backups.clone(),
-        backups: listing.of_data(kind.name(), name, backup_source.data.backups.clone()),
+        backups: listing.backups(kind, name, backup_source.data.backups.clone()),
         warning: warning.map(|why| format!("the list of backups may be out of date: {why}")),
     })
 }
@@ -164,7 +164,7 @@ async fn listed(
     let runs = object.map(|object| typed(kind, object)).transpose()?.map(|backup_source| backup_source.data.backups);
     listing::refresh(ctx).await;
     let (listing, warning) = listing::current(ctx).await;
-    Ok((listing.of_data(kind.name(), name, runs.unwrap_or_default()), warning))
+    Ok((listing.backups(kind, name, runs.unwrap_or_default()), warning))
 }
 
 /// What the backup location holds of one, which may have been deleted, with its running and failed backups.

@@ -9,7 +9,7 @@ use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
 use bko_apps_data_core::location::DRILL;
-use bko_apps_data_core::volume_backups::BackupSource;
+use bko_apps_core::backup_source::BackupSource;
 use bko_backup_cluster::Status;
 use jiff::Timestamp;
 use kube::api::ListParams;
@@ -124,11 +124,9 @@ impl Objects {
             (!app.is_some_and(is_passing)).then(|| Judge { project: name.into(), app, place, now })
         };
         let mut all = Vec::new();
-        for database in databases {
-            all.extend(judge(database.metadata.namespace.as_deref()).into_iter().flat_map(|it| it.database(database)));
-        }
-        for database in mariadbs {
-            all.extend(judge(database.metadata.namespace.as_deref()).into_iter().flat_map(|it| it.mariadb(database)));
+        let databases = databases.iter().map(|one| BackupSource::from(one.as_ref()));
+        for database in databases.chain(mariadbs.iter().map(|one| BackupSource::from(one.as_ref()))) {
+            all.extend(judge(database.metadata.namespace.as_deref()).into_iter().flat_map(|it| it.database(&database)));
         }
         let volumes = volumes.iter().map(|one| (DataKind::Volume, BackupSource::from(one.as_ref())));
         let stores = stores.iter().filter(|one| one.spec.persistent);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use bko_apps_core::api::{AppSpec, DeletionPolicy, Volume, VolumePhase, VolumeSpec, label};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{quantity, validate};
-use bko_apps_data_core::volume_backups::{self, BackupSource};
+use bko_apps_core::backup_source::BackupSource;
 use bko_base::dns;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
@@ -31,7 +31,7 @@ pub(crate) async fn create(ctx: &Context, name: &str, spec: VolumeSpec, wait: bo
     let mut volume = Volume::new(name, spec);
     volume.labels_mut().insert(label::APP.into(), ctx.name.clone());
     let volume = ask(format!("create volume {name}"), ctx.api().create(&PostParams::default(), &volume)).await?;
-    if !volume_backups::is_opted_out(&BackupSource::from(&volume), Some(&app.spec)) {
+    if !BackupSource::from(&volume).is_opted_out(Some(&app.spec)) {
         safety::warn_of_new(ctx, &app, DataKind::Volume, name).await;
     }
     if wait { answered(ctx, volume).await } else { Ok(volume) }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bko_apps_core::api::{
-    AddonStatus, AppStatus, Connection, Postgres, READY, RehearsalPhase, Volume, VolumePhase, label,
+    AddonStatus, AppStatus, Connection, READY, RehearsalPhase, Volume, VolumePhase, label,
 };
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{data_loss, preview, project};
-use bko_apps_data_core::postgres;
-use bko_apps_data_core::volume_backups::{self, BackupSource};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_data_core::backups::{self, dump};
 use bko_base::{condition, elapsed};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -136,14 +136,10 @@ pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&Addo
     Some((format!("{verb}/{app}/{name}"), sight))
 }
 
-pub(crate) fn dumps(database: &Postgres, now: Timestamp) -> Seen {
-    dumps_of(AddonKind::Postgres, database, now)
-}
-
-pub(crate) fn dumps_of(kind: AddonKind, database: &Postgres, now: Timestamp) -> Seen {
-    let ((app, name), verb) = (names(&database.metadata)?, kind.verb());
-    let newest = database.status.as_ref().and_then(|status| status.backups.first());
-    let sight = match postgres::backup_trouble(database, now) {
+pub(crate) fn dumps(database: &BackupSource, now: Timestamp) -> Seen {
+    let ((app, name), verb) = (names(&database.metadata)?, database.kind.verb());
+    let newest = database.data.backups.first();
+    let sight = match backups::trouble(database, now) {
         Some(_) if newest.is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
         Some(detail) => {
             let title = format!("The database {name} of the app {app} has no recent successful backup");
@@ -151,14 +147,14 @@ pub(crate) fn dumps_of(kind: AddonKind, database: &Postgres, now: Timestamp) -> 
         }
         None => Sight::Well,
     };
-    let suffix = if kind == AddonKind::Postgres { String::new() } else { format!(".{verb}") };
+    let suffix = if database.kind == DataKind::Postgres { String::new() } else { format!(".{verb}") };
     Some((format!("dumps/{app}/{name}{suffix}"), sight))
 }
 
-pub(crate) fn log(database: &Postgres, now: Timestamp) -> Seen {
+pub(crate) fn log(database: &BackupSource, now: Timestamp) -> Seen {
     let (app, name) = names(&database.metadata)?;
-    let said = database.status.as_ref().and_then(|status| condition::find(&status.addon.conditions, postgres::LOG));
-    let sight = match postgres::log_trouble(database, now) {
+    let said = condition::find(&database.conditions, dump::LOG);
+    let sight = match dump::log_trouble(database, now) {
         Some(detail) => {
             let title = format!("The write-ahead log of the database {name} of the app {app} is not being backed up");
             passing_fault("backup", app, title, detail, format!("bko-install app pg info {name} --app {app}"))
@@ -173,7 +169,7 @@ pub(crate) fn log(database: &Postgres, now: Timestamp) -> Seen {
 /// The backups of a volume, a bucket or a key-value store. `verb` is its word below `app`.
 pub(crate) fn data((noun, verb): (&str, &str), data: &BackupSource, now: Timestamp) -> Seen {
     let (app, name) = names(&data.metadata)?;
-    let sight = match volume_backups::trouble(data, now) {
+    let sight = match backups::trouble(data, now) {
         Some(_) if data.data.backups.first().is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
         Some(detail) => {
             let title = format!("The {noun} {name} of the app {app} has no recent successful backup");
@@ -317,6 +313,10 @@ mod tests {
         assert_eq!(said(archive(Some(&note), Some(26), hour(0), hour(2))), want);
     }
 
+    fn postgres(object: Value) -> BackupSource {
+        BackupSource::read(DataKind::Postgres, &object).unwrap()
+    }
+
     #[test]
     fn a_dump_that_failed_or_is_overdue_is_a_fault_until_a_good_one_has_ended() {
         let judged = |reason: &str, backups: Value, now: i64| {
@@ -326,7 +326,7 @@ mod tests {
                 "spec": {"backups": {"schedule": "0 2 * * *"}},
                 "status": {"conditions": conditions, "lastGoodBackup": hour(2), "backups": backups},
             });
-            said(dumps(&read(database), hour(now)))
+            said(dumps(&postgres(database), hour(now)))
         };
         let lacks =
             "The database db of the app shop has no recent successful backup|bko-install app pg backups db --app shop|";
@@ -351,7 +351,7 @@ mod tests {
         };
         let lacks = "The volume one of the app shop has no recent successful backup|bko-install app volumes backups one --app shop|";
         assert_eq!([volume("Scheduled", 38), volume("Scheduled", 39)], ["Well", lacks]);
-        let database = |reason: &str, now: i64| said(log(&read(object(json!({}), "Log", reason)), hour(now)));
+        let database = |reason: &str, now: i64| said(log(&postgres(object(json!({}), "Log", reason)), hour(now)));
         assert_eq!([database("Streaming", 3), database("Interrupted", 2)], ["Well", "Unsure"]);
         assert!(database("Interrupted", 3).ends_with("is not being backed up|bko-install app pg info one --app shop|"));
     }

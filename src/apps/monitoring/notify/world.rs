@@ -9,7 +9,7 @@ use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{self, Report};
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::log_lines::STORE_REPORT;
-use bko_apps_data_core::volume_backups::BackupSource;
+use bko_apps_core::backup_source::BackupSource;
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Source, Watch};
 use jiff::Timestamp;
@@ -150,13 +150,14 @@ impl World {
         for database in self.databases.all() {
             let status = database.status.as_ref().map(|status| &status.addon);
             seen.push(faults::addon(AddonKind::Postgres, &database.metadata, status));
-            seen.push(faults::dumps(&database, now));
-            seen.push(faults::log(&database, now));
+            let source = BackupSource::from(&*database);
+            seen.push(faults::dumps(&source, now));
+            seen.push(faults::log(&source, now));
         }
         for database in self.mariadbs.all() {
             let status = database.status.as_ref().map(|status| &status.addon);
             seen.push(faults::addon(AddonKind::MariaDb, &database.metadata, status));
-            seen.push(faults::dumps_of(AddonKind::MariaDb, &database.as_database(), now));
+            seen.push(faults::dumps(&BackupSource::from(&*database), now));
         }
         for store in self.stores.all() {
             let status = store.status.as_ref().map(|status| &status.addon);

@@ -16,7 +16,7 @@ use bko_apps_core::grants::HAD_APP;
 pub(crate) use bko_apps_core::grants::{CREATED_AT, original_creation};
 use bko_apps_core::switches::earlier_bindings;
 use bko_apps_core::{preview, project};
-use bko_apps_data_core::volume_backups::LastUser;
+use bko_apps_data_core::backups::restic::LastUser;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

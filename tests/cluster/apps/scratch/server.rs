@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::DatabaseFindings;
 use bko_apps_data_core::job_failure::Failure;
-use bko_apps_data_core::scratch::{self, Gate, Hold, Prove, Serve, Stage};
+use bko_apps_data_core::rehearsal_agent::{self, Gate, Hold, Prove, Serve, Stage};
 use bko_testkit::executable::executable;
 use bko_testkit::host::ROOM;
 use bko_testkit::tools::Tools;
@@ -49,9 +49,9 @@ impl Scratch {
         // As in a container: it is not root, and all that it has started ends with it.
         let mut command = Command::new("unshare");
         command.args(["--map-user=65534", "--map-group=65534", "--pid", "--kill-child"]).arg(executable()?);
-        command.args(["app-agent", "rehearse", scratch::SERVE, "--report-file=report", "--scratch-dir"]).arg(&folder);
-        command.env_clear().env("PATH", &path).env(scratch::PASSWORD, PASSWORD);
-        command.env(scratch::ORDER, json!(order).to_string()).current_dir(&folder).kill_on_drop(true);
+        command.args(["app-agent", "rehearse", rehearsal_agent::SERVE, "--report-file=report", "--scratch-dir"]).arg(&folder);
+        command.env_clear().env("PATH", &path).env(rehearsal_agent::PASSWORD, PASSWORD);
+        command.env(rehearsal_agent::ORDER, json!(order).to_string()).current_dir(&folder).kill_on_drop(true);
         let mut agent = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let log = BufReader::new(agent.stdout.take().context("no pipe")?);
         let mut copy = Self { folder, path, port, agent, log };
@@ -93,7 +93,7 @@ impl Scratch {
     fn step(&self, step: &str, order: &Value) -> Result<Command> {
         let mut command = Command::new(executable()?);
         command.args(["app-agent", "rehearse", step, "--report-file=pod"]).current_dir(&self.folder);
-        command.env_clear().env(scratch::ORDER, order.to_string()).kill_on_drop(true);
+        command.env_clear().env(rehearsal_agent::ORDER, order.to_string()).kill_on_drop(true);
         Ok(command)
     }
 
@@ -102,7 +102,7 @@ impl Scratch {
         let (open, begin) = (vec![self.address(0)?], vec![self.address(1)?]);
         let order =
             Prove { open, closed: vec![("the witness".into(), closed)], begin, patience_seconds: 2, gate: None };
-        let output = in_time("the proof", self.step(scratch::PROVE, &json!(order))?.output()).await??;
+        let output = in_time("the proof", self.step(rehearsal_agent::PROVE, &json!(order))?.output()).await??;
         ensure!(output.status.success(), "{}", Failure::decode(&std::fs::read_to_string(self.folder.join("pod"))?));
         Ok(())
     }
@@ -117,13 +117,13 @@ impl Scratch {
             gate: Some(Gate { servers, until }),
             ..Prove::default()
         };
-        Ok(self.step(scratch::PROVE, &json!(order))?.spawn()?)
+        Ok(self.step(rehearsal_agent::PROVE, &json!(order))?.spawn()?)
     }
 
     /// Starts the sidecar of a command.
     pub(crate) fn hold(&self, awaits_restore: bool) -> Result<Child> {
         let order = Hold { servers: vec![self.address(1)?], awaits_restore };
-        Ok(self.step(scratch::HOLD, &json!(order))?.spawn()?)
+        Ok(self.step(rehearsal_agent::HOLD, &json!(order))?.spawn()?)
     }
 
     /// Starts the pod of a command up to the command itself, and returns its sidecar.
@@ -140,7 +140,7 @@ impl Scratch {
         in_time("the findings", self.log.read_line(&mut line)).await??;
         ensure!(!line.contains("canary"), "a row is in the findings: {line}");
         let report = || std::fs::read_to_string(self.folder.join("report")).unwrap_or_default();
-        scratch::findings(&line).with_context(|| format!("no findings in {line:?}: {}", report()))
+        rehearsal_agent::findings(&line).with_context(|| format!("no findings in {line:?}: {}", report()))
     }
 
     /// Ends the server, and returns all that it has printed beside its findings.

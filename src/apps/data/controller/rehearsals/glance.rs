@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::{Rehearsal, RehearsalStep, label};
 use bko_apps_data_core::names::BACKUP_NAMESPACE;
-use bko_apps_data_core::postgres::DATABASE;
+use bko_apps_data_core::backups::dump::DATABASE;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 

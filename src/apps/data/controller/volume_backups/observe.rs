@@ -5,16 +5,19 @@ use bko_apps_core::{preview, project};
 use bko_apps_data_core::job_failure::Failure;
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_data_core::restic::Kind;
-use bko_apps_data_core::volume_backups::{self, BackupSource, LastUser, Observed, Side, Site};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::backups::restic::{self, LastUser, Observed, Side, Site};
 use bko_runtime::queue::Key;
 use bko_runtime::requests::{Error, path};
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Pod};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::core::ObjectMeta;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::backups::{existing_secrets, is_refusal, job_pods};
 use crate::context::Context;
 
 const SNAPSHOTS: &str = "snapshot.storage.k8s.io/v1";
@@ -25,11 +28,6 @@ pub(super) struct Reader<'a> {
     namespace: &'a str,
     /// The label selector of the source's Jobs, and of their pods, policies and snapshots.
     selector: String,
-}
-
-/// Whether the same request would fail again.
-pub(super) fn is_refusal(error: &Error) -> bool {
-    matches!(error.code(), Some(400 | 403 | 404 | 422))
 }
 
 /// The message for a status when a request in the namespace of backups is refused.
@@ -43,7 +41,7 @@ fn names<'a>(all: impl Iterator<Item = &'a ObjectMeta>) -> Vec<String> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(context: &'a Context, kind: Kind, key: &'a Key) -> Self {
-        let selector = format!("{}={}", label::DATA, volume_backups::tag(kind, &key.namespace, &key.name));
+        let selector = format!("{}={}", label::DATA, restic::tag(kind, &key.namespace, &key.name));
         Self { context, namespace: &key.namespace, selector }
     }
 
@@ -80,7 +78,7 @@ impl<'a> Reader<'a> {
     pub(super) async fn observe(&self, source: &BackupSource) -> Result<Observed, Error> {
         let (requests, project) = (&self.context.requests, Some(self.namespace));
         let mut observed = Observed { secrets: self.list("v1", "secrets").await?, ..Observed::default() };
-        if source.kind == Kind::Volume {
+        if source.kind == DataKind::Volume {
             let app = self.namespace.strip_prefix("app-").unwrap_or(self.namespace);
             observed.app = requests.of::<App>(project).get::<App>(app).await?;
         }
@@ -112,11 +110,8 @@ impl<'a> Reader<'a> {
             job.metadata.labels.iter().flatten().any(|(name, value)| format!("{name}={value}") == self.selector)
         };
         let jobs = Vec::from_iter(all.iter().filter(is_own).cloned());
-        let (pods, mut secrets) = (crate::backups::job_pods(self.context).await?, Vec::new());
-        for name in names(jobs.iter().map(|job| &job.metadata)) {
-            let secret = requests.of::<Secret>(namespace).get_metadata(&name).await?;
-            secrets.extend(secret.map(|_| name));
-        }
+        let (pods, own) = (job_pods(self.context).await?, names(jobs.iter().map(|job| &job.metadata)));
+        let secrets = existing_secrets(self.context, own).await?;
         Ok((Side { jobs, pods, secrets, policies: Vec::new() }, all))
     }
 

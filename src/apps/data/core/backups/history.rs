@@ -5,12 +5,13 @@
 //! The newest backup is first, and only that one can be running. A backup is listed before it has a Job, and its Job is
 //! deleted after its outcome is listed. So a controller that is killed between two writes loses nothing.
 
-use bko_apps_core::api::{DataStatus, DatabaseBackup, DatabaseLog, PostgresStatus};
+use bko_apps_core::api::{DataStatus, DatabaseBackup, DatabaseLog};
 use bko_base::printable;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::jobs::{Outcome, Progress};
+use super::pass::MAX_MESSAGE_CHARS;
 use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::job_failure::Failure;
@@ -19,11 +20,10 @@ use crate::pass::Write;
 const LISTED_BASES: usize = 10;
 /// The newest entries are never trimmed, because the delay of a retry is computed from them.
 const ALWAYS_LISTED: usize = 7;
-const MAX_MESSAGE_CHARS: usize = 1000;
 
 /// The phase of one backup.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum BackupPhase {
+pub(super) enum BackupPhase {
     Running,
     /// The backup is stored and verified.
     Proved,
@@ -35,13 +35,13 @@ pub(crate) enum BackupPhase {
 
 impl BackupPhase {
     /// Reads the phase of a listed backup. An unknown phase counts as a failure.
-    pub(crate) fn of(backup: &DatabaseBackup) -> Self {
+    pub(super) fn of(backup: &DatabaseBackup) -> Self {
         let others = [Self::Running, Self::Proved, Self::Unproved];
         others.into_iter().find(|phase| phase.name() == backup.phase).unwrap_or(Self::Failed)
     }
 
     /// Whether the backup is in the backup location, verified or not.
-    pub(crate) fn is_stored(self) -> bool {
+    pub(super) fn is_stored(self) -> bool {
         matches!(self, Self::Proved | Self::Unproved)
     }
 
@@ -56,15 +56,15 @@ impl BackupPhase {
 }
 
 /// A backup that a Job has stored.
-pub(crate) struct StoredBackup {
-    pub(crate) is_verified: bool,
+pub(super) struct StoredBackup {
+    pub(super) is_verified: bool,
     /// What was verified, or why the verification has failed.
-    pub(crate) summary: String,
+    pub(super) summary: String,
     /// A remark to show after the summary of a verified backup.
-    pub(crate) warning: Option<String>,
-    pub(crate) bytes: u64,
+    pub(super) warning: Option<String>,
+    pub(super) bytes: u64,
     /// The names of older backups that retention has deleted.
-    pub(crate) expired: Vec<String>,
+    pub(super) expired: Vec<String>,
 }
 
 /// The backup that is running, if there is one.
@@ -73,12 +73,12 @@ pub(crate) fn running(backups: &[DatabaseBackup]) -> Option<&DatabaseBackup> {
 }
 
 /// The newest backup that is no longer running.
-pub(crate) fn last_finished(backups: &[DatabaseBackup]) -> Option<&DatabaseBackup> {
+pub(super) fn last_finished(backups: &[DatabaseBackup]) -> Option<&DatabaseBackup> {
     backups.iter().find(|backup| BackupPhase::of(backup) != BackupPhase::Running)
 }
 
 /// The fields of a status that record its backups.
-pub(crate) struct History<'a> {
+pub(super) struct History<'a> {
     backups: &'a mut Vec<DatabaseBackup>,
     /// When the newest verified backup began.
     last_good: &'a mut Option<Time>,
@@ -91,26 +91,20 @@ pub(crate) struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    /// The history of a database's dumps.
-    pub(crate) fn of_dumps(status: &'a mut PostgresStatus) -> Self {
-        let PostgresStatus { backups, last_good_backup: last_good, observed_backup_request: request, .. } = status;
-        Self { backups, last_good, request: Some(request), noun: "Backup", limit: LISTED }
-    }
-
     /// The history of the base backups of a database's write-ahead log.
-    pub(crate) fn of_bases(log: &'a mut DatabaseLog) -> Self {
+    pub(super) fn of_bases(log: &'a mut DatabaseLog) -> Self {
         let DatabaseLog { bases: backups, last_good_base: last_good, .. } = log;
         Self { backups, last_good, request: None, noun: "Base", limit: LISTED_BASES }
     }
 
-    /// The history of a volume, a bucket or a Redis.
-    pub(crate) fn of_source(status: &'a mut DataStatus) -> Self {
+    /// The history of the dumps or the snapshots of a source.
+    pub(super) fn of_source(status: &'a mut DataStatus) -> Self {
         let DataStatus { backups, last_good_backup: last_good, observed_backup_request: request } = status;
         Self { backups, last_good, request: Some(request), noun: "Backup", limit: LISTED }
     }
 
     /// Lists a new running backup. Backups are named by their second, so nothing happens if this second has one.
-    pub(crate) fn begin(self, request: Option<String>, now: Timestamp) {
+    pub(super) fn begin(self, request: Option<String>, now: Timestamp) {
         let name = dump::name(now);
         if self.backups.iter().any(|backup| backup.name == name) {
             return;
@@ -128,7 +122,7 @@ impl<'a> History<'a> {
     }
 
     /// Records the outcome of the running backup. If it has finished, returns an Event to write after the status.
-    pub(crate) fn record(self, outcome: Result<Outcome<StoredBackup>, Failure>, now: Timestamp) -> Option<Write> {
+    pub(super) fn record(self, outcome: Result<Outcome<StoredBackup>, Failure>, now: Timestamp) -> Option<Write> {
         let backup = self.backups.first_mut()?;
         if matches!(outcome, Ok(Outcome::Running(Progress::Preempted))) {
             // The backup location may have a file of the old name already. The new name also leads to new Jobs.
@@ -165,7 +159,7 @@ impl<'a> History<'a> {
     }
 
     /// Forgets all backups, after the backup location has changed. A request that was running is answered again.
-    pub(crate) fn clear(self) {
+    pub(super) fn clear(self) {
         let was_requested = running(self.backups).is_some_and(|backup| backup.request.is_some());
         if let Some(observed) = self.request.filter(|_| was_requested) {
             *observed = None;

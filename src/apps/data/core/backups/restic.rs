@@ -1,4 +1,4 @@
-//! Plans the backups and restores of volumes, buckets and persistent Redis stores. Each of these is a *backup source*.
+//! The backup method of volumes, buckets and persistent Redis stores: snapshots in a restic repository.
 //!
 //! In: a [`BackupSource`], and what was [`Observed`] around it. Out: writes. IO: none.
 //!
@@ -7,18 +7,18 @@
 //!
 //! | | |
 //! |---|---|
-//! | `source`, `observed`, `site` | the inputs: the object, its Jobs, and its project's quotas and nodes |
+//! | `observed`, `site` | the inputs: the source's Jobs, and its project's quotas and nodes |
 //! | `last_user` | the user of a destroyed app, who still owns the files |
 //! | `pass` | the plan while it is being made |
-//! | `backups`, `restore`, `fetch` | when to back up, to restore, and to open a backup for reading single files |
+//! | `method`, `restore`, `fetch` | how to back up, to restore, and to open a backup for reading single files |
 //! | `run` | runs the one or two Jobs that each of these needs |
 //! | `writers` | stops the processes that write to a volume while it is read |
 //! | `pod`, `claim`, `snapshot` | build the Jobs, mount the claim, and take a snapshot of it |
 
-mod backups;
 mod claim;
 mod fetch;
 mod last_user;
+mod method;
 mod observed;
 mod pass;
 mod pod;
@@ -26,31 +26,45 @@ mod restore;
 mod run;
 mod site;
 mod snapshot;
-mod source;
 #[cfg(test)]
 mod tests;
 mod writers;
 
 use bko_apps_core::api::{BACKUPS, FETCH, RESTORED, annotation};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Config;
 use bko_apps_core::data_loss;
+use bko_apps_core::facts::VERIFIED_ORIGIN;
 use bko_apps_core::reconcile::Settings;
 use bko_base::condition;
+use bko_workload::fields::MetadataExt as _;
 use jiff::Timestamp;
 
-pub use self::backups::{check, due, has_failed, is_opted_out, trouble};
 pub use self::last_user::LastUser;
 pub use self::observed::{Observed, Side};
-use self::pass::BackupPass;
+use self::pass::{Restic, ResticPass};
 pub use self::site::Site;
-/// The former name of [`BackupSource`], kept for compatibility.
-pub use self::source::BackupSource as Holding;
-pub use self::source::{BackupSource, kind_name, tag};
-use crate::pass::Plan;
+use super::planner;
+use crate::pass::{Plan, hash};
+use crate::restic::Kind;
+
+/// The value of the label `shpyrd.io/data` on a source's Jobs. It has no uid in it, because a later object of the same
+/// name uses the same repository.
+pub fn tag(kind: Kind, namespace: &str, name: &str) -> String {
+    hash(&format!("{namespace}/{}/{name}", kind.word()))
+}
+
+/// Whether two versions of a source lead to the same plan. It ignores fields such as a bucket's usage.
+pub fn is_unchanged(old: &BackupSource, new: &BackupSource) -> bool {
+    let (before, after) = (&old.metadata, &new.metadata);
+    (&before.uid, before.generation, &before.annotations) == (&after.uid, after.generation, &after.annotations)
+        && (&old.phase, &old.conditions, &old.data) == (&new.phase, &new.conditions, &new.data)
+}
 
 /// Whether a source certainly needs no backup, restore or cleanup, so that nothing has to be read for it.
 pub fn is_idle(source: &BackupSource, config: &Config) -> bool {
-    let is_asked = [annotation::BACKUP_AT, annotation::FETCH].iter().any(|name| source.annotation(name).is_some());
+    let is_asked =
+        [annotation::BACKUP_AT, annotation::FETCH].iter().any(|name| source.metadata.annotation(name).is_some());
     let has_state = [BACKUPS, RESTORED, FETCH].iter().any(|type_| condition::find(&source.conditions, type_).is_some());
     let is_scheduled = config.backup.volumes && source.keeps_data();
     // Without a phase, the plan that creates the object has not run yet.
@@ -61,10 +75,14 @@ pub fn is_idle(source: &BackupSource, config: &Config) -> bool {
 /// Plans the next writes for the restore, backups and file fetches of a volume, bucket or Redis. Returns `None` if the
 /// caller must first read [`Observed::site`].
 pub fn plan(source: &BackupSource, observed: &Observed, settings: &Settings, now: Timestamp) -> Option<Plan> {
-    let mut pass = BackupPass::new(source, observed, settings, now);
-    // A restore waits for the disk that replaces a lost one.
-    let is_filled = data_loss::find(&source.conditions).is_none() && restore::keep(&mut pass);
-    backups::keep(&mut pass, is_filled);
+    let Some(kind) = Kind::of(source.kind) else { return Some(Plan::default()) };
+    let method = Restic::new(kind, observed, &settings.key);
+    let mut pass = ResticPass::new(source, &settings.config, &observed.secrets, now, method);
+    if source.recovery.is_none() && data_loss::find(&source.conditions).is_none() {
+        pass.remove_condition(RESTORED);
+        pass.remove_condition(VERIFIED_ORIGIN);
+    }
+    planner::keep(&mut pass);
     writers::release(&mut pass);
     fetch::keep(&mut pass);
     pass.finish()

@@ -2,7 +2,8 @@
 //!
 //! In: a spec, and the backups that a status lists. Out: times and amounts, or what is wrong with a field. IO: none.
 
-use bko_apps_core::api::{Backups, DatabaseBackup, Postgres, PostgresStatus};
+use bko_apps_core::api::{Backups, DataBackups, DatabaseBackup};
+use bko_apps_core::backup_source::BackupSource;
 use bko_base::quantity::Quantity;
 use bko_workload::cron;
 use jiff::tz::TimeZone;
@@ -10,24 +11,31 @@ use jiff::{SignedDuration, Timestamp};
 use sha2::{Digest as _, Sha256};
 
 use super::history::BackupPhase;
+use crate::restic;
 
 /// Time for the first deploy to create its tables and files, which a restore of the cluster would not create again.
-pub(crate) const FIRST_BACKUP_DELAY: SignedDuration = SignedDuration::from_mins(3);
+pub(super) const FIRST_BACKUP_DELAY: SignedDuration = SignedDuration::from_mins(3);
 const DEFAULT_SCHEDULE: &str = "0 2 * * *";
 const DEFAULT_RETENTION: &str = "14d";
 const LONGEST_RETENTION_HOURS: u32 = 3650 * 24;
 
 /// The times at which a database, a volume, a bucket or a Redis is backed up.
-pub(crate) struct Schedule {
+pub(super) struct Schedule {
     /// A cron expression in UTC.
-    pub(crate) cron: String,
+    pub(super) cron: String,
     /// An offset that spreads all backups with the default schedule over an hour.
     delay: SignedDuration,
 }
 
 impl Schedule {
+    /// Parses the schedule of a source.
+    pub(super) fn of_source(source: &BackupSource) -> Result<Self, String> {
+        let kind = restic::Kind::of(source.kind).map(|kind| format!("{}/", kind.word())).unwrap_or_default();
+        Self::of(&source.backups, &format!("{}/{kind}{}", source.namespace(), source.name()))
+    }
+
     /// Parses the schedule of a spec. `identity` names the data uniquely, and decides the offset.
-    pub(crate) fn of(backups: &Backups, identity: &str) -> Result<Self, String> {
+    fn of(backups: &DataBackups, identity: &str) -> Result<Self, String> {
         let Some(cron) = backups.schedule.clone() else {
             let delay = SignedDuration::from_mins(i64::from(Sha256::digest(identity)[0]) * 60 / 256);
             return Ok(Self { cron: DEFAULT_SCHEDULE.into(), delay });
@@ -37,7 +45,7 @@ impl Schedule {
     }
 
     /// When the next backup or retry is due. A time in the past was missed, and one backup makes up for all such times.
-    pub(crate) fn due(&self, created: Timestamp, backups: &[DatabaseBackup]) -> Option<Timestamp> {
+    pub(super) fn due(&self, created: Timestamp, backups: &[DatabaseBackup]) -> Option<Timestamp> {
         let last = backups.first().and_then(|last| last.started_at.as_ref()).map_or(created, |time| time.0);
         let start = cron::next(&self.cron, &TimeZone::UTC, last.checked_sub(self.delay).ok()?)?;
         let start = start.checked_add(self.delay).ok()?;
@@ -45,23 +53,33 @@ impl Schedule {
     }
 }
 
-/// The schedule of a database. An external one has none unless its spec asks, since its provider usually backs it up.
-pub(crate) fn of_database(database: &Postgres, status: &PostgresStatus) -> Option<Result<Schedule, String>> {
-    let is_own = status.provider.as_deref() != Some("external");
-    let backups = database.spec.backups.clone().or_else(|| is_own.then(Default::default))?;
-    let (namespace, name) = (database.metadata.namespace.as_ref()?, database.metadata.name.as_ref()?);
-    Some(Schedule::of(&backups, &format!("{namespace}/{name}")))
+/// Validates the schedule and the retention in `spec.backups`.
+///
+/// # Errors
+/// The field, and what is wanted.
+pub fn check(backups: &DataBackups) -> Result<(), String> {
+    Schedule::of(backups, "")?;
+    retention_hours(backups).map(drop)
+}
+
+/// Validates the schedule, the retention and the disk space in a database's `spec.backups`.
+///
+/// # Errors
+/// The field, and what is wanted.
+pub fn check_database(backups: &Backups) -> Result<(), String> {
+    check(&backups.into())?;
+    disk_gibibytes(backups.disk_space.as_deref()).map(drop)
 }
 
 /// When to try again, if the newest backup has failed. The pause doubles with each failure in a row, five times.
-pub(crate) fn retry(backups: &[DatabaseBackup], first: SignedDuration) -> Option<Timestamp> {
+pub(super) fn retry(backups: &[DatabaseBackup], first: SignedDuration) -> Option<Timestamp> {
     let failures = backups.iter().take_while(|backup| BackupPhase::of(backup) == BackupPhase::Failed).count();
     let pause = first * (1 << failures.checked_sub(1)?.min(5));
     backups.first()?.ended_at.as_ref()?.0.checked_add(pause).ok()
 }
 
 /// How long backups are kept.
-pub(crate) fn retention_hours(backups: &Backups) -> Result<u32, String> {
+pub(super) fn retention_hours(backups: &DataBackups) -> Result<u32, String> {
     let text = backups.retention.as_deref().unwrap_or(DEFAULT_RETENTION);
     let hours = [('h', 1), ('d', 24), ('w', 7 * 24)]
         .into_iter()
@@ -72,8 +90,8 @@ pub(crate) fn retention_hours(backups: &Backups) -> Result<u32, String> {
 }
 
 /// The disk space that the spec gives a Job, rounded up.
-pub(crate) fn disk_gibibytes(backups: &Backups) -> Result<Option<u128>, String> {
-    let Some(text) = &backups.disk_space else { return Ok(None) };
+pub(super) fn disk_gibibytes(disk_space: Option<&str>) -> Result<Option<u128>, String> {
+    let Some(text) = disk_space else { return Ok(None) };
     let bytes = Quantity::parse(text).map(Quantity::units).filter(|bytes| (1 << 30..=1 << 46).contains(bytes));
     let want = || format!("backups.diskSpace {text:?}: expected 1Gi to 64Ti, with a unit as in 100Gi");
     bytes.map(|bytes| Some(bytes.div_ceil(1 << 30))).ok_or_else(want)
@@ -99,7 +117,7 @@ mod tests {
     fn the_default_spreads_databases_over_an_hour_and_starts_each_once_a_day() {
         let mut starts = std::collections::BTreeMap::<_, u32>::new();
         for number in 0..100 {
-            let schedule = Schedule::of(&Backups::default(), &format!("app-{number}/db")).unwrap();
+            let schedule = Schedule::of(&DataBackups::default(), &format!("app-{number}/db")).unwrap();
             let first = schedule.due(at("01T12:00"), &[]).unwrap();
             assert!((at("02T02:00")..at("02T03:00")).contains(&first), "{first}");
             let second = schedule.due(at("01T12:00"), &[backup(PROVED, first)]).unwrap();
@@ -111,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_missed_start_stays_due_and_a_failure_is_tried_again_ever_later() {
-        let schedule = Schedule::of(&Backups { schedule: Some("0 4 * * *".into()), ..Backups::default() }, "").unwrap();
+        let schedule = Schedule::of(&DataBackups { schedule: Some("0 4 * * *".into()), ..DataBackups::default() }, "").unwrap();
         let due = |backups: &[DatabaseBackup]| schedule.due(at("01T00:00"), backups).unwrap();
         assert_eq!(due(&[backup(PROVED, at("03T04:00"))]), at("04T04:00"));
         assert_eq!(due(&[backup(PROVED, at("09T11:00"))]), at("10T04:00"));
@@ -125,14 +143,14 @@ mod tests {
 
     #[test]
     fn disk_space_has_a_unit_and_bounds() {
-        let size = |text: &str| disk_gibibytes(&Backups { disk_space: Some(text.into()), ..Backups::default() }).ok();
+        let size = |text: &str| disk_gibibytes(Some(text)).ok();
         assert_eq!(["100Gi", "1500Mi"].map(size), [Some(Some(100)), Some(Some(2))]);
         assert_eq!(["100", "5m", "-1Gi", "65Ti", "much"].map(size), [None; 5]);
     }
 
     #[test]
     fn a_retention_has_a_unit_and_bounds() {
-        let hours = |text: &str| retention_hours(&Backups { retention: Some(text.into()), ..Backups::default() }).ok();
+        let hours = |text: &str| retention_hours(&DataBackups { retention: Some(text.into()), ..DataBackups::default() }).ok();
         assert_eq!(["36h", "14d", "2w"].map(hours), [Some(36), Some(336), Some(336)]);
         // To CloudNativePG, `m` means months.
         for odd in ["", "14", "0d", "-1d", "3m", "1.5d", "3651d", "4294967295w", "é"] {

@@ -2,6 +2,7 @@
 //!
 //! Each step is a container that runs `bko-install app-agent dump STEP`, once the one before it has succeeded.
 
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Place;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -75,6 +76,19 @@ pub struct Order {
     /// For a restore into the scratch server of a rehearsal: its last statement reports its success there.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub announces_end: bool,
+}
+
+impl Order {
+    /// Sets the kind of the database.
+    #[must_use]
+    pub fn with_kind(self, kind: AddonKind) -> Self {
+        Self { is_mariadb: kind == AddonKind::MariaDb, ..self }
+    }
+
+    /// The kind of the database.
+    pub fn kind(&self) -> AddonKind {
+        if self.is_mariadb { AddonKind::MariaDb } else { AddonKind::Postgres }
+    }
 }
 
 /// What is particular to the copy for a preview.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::data_kind::DataKind;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use serde::{Deserialize, Serialize};
@@ -91,19 +92,31 @@ impl Listing {
         self
     }
 
-    /// The backups of a database, the newest first. `runs` is its `status.backups`, which adds those that run or have
-    /// failed, and those that have ended after the location was read.
-    pub fn backups(&self, database: &str, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
-        self.merge(self.databases.get(database), runs)
+    /// The backups in the location of data of any kind, the newest first.
+    pub fn stored(&self, kind: DataKind, name: &str) -> &[DatabaseBackup] {
+        let found = match kind {
+            DataKind::Postgres => self.databases.get(name),
+            DataKind::MariaDb => self.mariadbs.get(name),
+            DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => self.data.get(&format!("{kind}/{name}")),
+        };
+        found.map_or(&[], Vec::as_slice)
     }
 
-    /// The same for a volume, a bucket or a key-value store. `kind` is that of its object.
-    pub fn of_data(&self, kind: &str, name: &str, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
-        self.merge(self.data.get(&format!("{kind}/{name}")), runs)
+    /// Lists the backups that the location has of one object.
+    pub fn insert(&mut self, kind: DataKind, name: &str, backups: Vec<DatabaseBackup>) {
+        match kind {
+            DataKind::Postgres => self.databases.insert(name.into(), backups),
+            DataKind::MariaDb => self.mariadbs.insert(name.into(), backups),
+            DataKind::Volume | DataKind::Redis | DataKind::ObjectBucket => {
+                self.data.insert(format!("{kind}/{name}"), backups)
+            }
+        };
     }
 
-    fn merge(&self, stored: Option<&Vec<DatabaseBackup>>, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
-        let stored = stored.into_iter().flatten();
+    /// The backups of data of any kind, the newest first. `runs` is its `status.backups`, which adds those that run or
+    /// have failed, and those that have ended after the location was read.
+    pub fn backups(&self, kind: DataKind, name: &str, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
+        let stored = self.stored(kind, name).iter();
         let mut all: BTreeMap<_, _> = stored.map(|dump| (dump.name.clone(), dump.clone())).collect();
         let has_dump = |backup: &DatabaseBackup| [PROVED, UNPROVED].contains(&backup.phase.as_str());
         for run in runs {
@@ -153,8 +166,8 @@ mod tests {
             backup("3", PROVED, Some(30)),
             backup("2", PROVED, Some(20)),
         ];
-        let shown = listing.backups("db", runs.clone()).into_iter().map(|it| format!("{} {}", it.name, it.phase));
+        let shown = listing.backups(DataKind::Postgres, "db", runs.clone()).into_iter().map(|it| format!("{} {}", it.name, it.phase));
         assert_eq!(Vec::from_iter(shown), ["7 Running", "6 Proved", "5 Failed", "4 Failed", "3 Damaged", "1 Unproved"]);
-        assert_eq!(Listing::default().backups("db", runs.clone()), runs);
+        assert_eq!(Listing::default().backups(DataKind::Postgres, "db", runs.clone()), runs);
     }
 }

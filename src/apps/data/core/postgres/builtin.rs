@@ -6,10 +6,10 @@ use bko_apps_core::quantity::show;
 use bko_workload::parts::{empty_dir, secret_variable, secret_volume, variable};
 use bko_workload::{capacity, single_server};
 
-use super::credentials::{Credentials, OWNER, PORT};
 use super::spec::{VERSION, parameters};
-use super::{extensions, replication, upgrade};
-use crate::names;
+use super::{OWNER, PORT, extensions, replication, upgrade};
+use crate::database::Credentials;
+use crate::{lost, names};
 use crate::pass::{Pass, Phase, State};
 use crate::server::{DISK, LiveServer, Server};
 use crate::size::Wanted;
@@ -85,6 +85,8 @@ pub(super) fn keep(
             secret_variable("PASSWORD", &names::postgres_secret(pass.name), "password"),
         ],
         probe: "exec pg_isready --quiet".into(),
+        // In the middle of a change of the major version, the folder has the version in its name.
+        finds_data: lost::finds("data*/PG_VERSION", ""),
         password: &passwords,
         volumes: vec![
             (SOCKETS, empty_dir("sockets", None)),

@@ -23,7 +23,7 @@ use k8s_openapi::api::core::v1::LocalObjectReference;
 use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::credentials::{OWNER, PORT};
+use super::{OWNER, PORT};
 use super::extensions;
 use super::spec::{VERSION, parameters};
 use crate::pass::{Pass, Phase, State, WHILE_UNWATCHED, Write, decode, name_taken};

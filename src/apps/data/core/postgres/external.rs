@@ -4,7 +4,8 @@ use bko_apps_core::api::PostgresSpec;
 use percent_encoding::percent_decode_str;
 use url::{Host, Url};
 
-use super::credentials::{Credentials, PORT};
+use super::PORT;
+use crate::database::Credentials;
 use crate::dump::job::{BACKUP_URL, CA};
 use crate::pass::{Pass, Phase, State};
 use crate::project::text;
@@ -43,9 +44,9 @@ pub(crate) struct Access {
     pub(crate) ca: String,
 }
 
-/// A fault in it fails the backup, and not the database.
-pub(crate) fn access(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Access, String> {
-    let Some(name) = spec.url_from.as_ref().map(|from| &from.name) else { return Ok(Access::default()) };
+/// Reads the Secret of an external database. A fault in it fails the backup, and not the database.
+pub(crate) fn access(pass: &Pass<'_>, url_secret: Option<&str>) -> Result<Access, String> {
+    let Some(name) = url_secret else { return Ok(Access::default()) };
     let checked = |key: &str, check: fn(&str) -> Result<(), String>| {
         let found = pass.project.secret(name).and_then(|secret| text(secret, key));
         let found = found.map(str::trim).filter(|found| !found.is_empty());

@@ -8,7 +8,7 @@ use bko_workload::parts::secret_variable;
 use bko_workload::{capacity, single_server};
 use k8s_openapi::api::core::v1::EnvVar;
 
-use super::credentials::PORT;
+use super::PORT;
 use crate::dump::log::{SLOT_PREFIX, STREAMER};
 use crate::names;
 use crate::pass::{Pass, State};

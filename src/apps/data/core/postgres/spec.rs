@@ -5,13 +5,12 @@ use bko_apps_core::config::Config;
 use bko_base::object::Live;
 
 use super::extensions;
+use crate::database::DEFAULT_STORAGE;
 use crate::pass::{Pass, State};
 use crate::size::{self, MI, Wanted, invalid};
 
 /// The major version of a database that names none.
 pub const DEFAULT_VERSION: &str = "17";
-/// The size of its disk.
-pub(crate) const DEFAULT_STORAGE: &str = "5Gi";
 /// On a claim or a Cluster: the major version of its data.
 pub(super) const VERSION: &str = "shpyrd.io/postgres-version";
 

@@ -13,7 +13,7 @@ mod record;
 
 use std::time::Duration;
 
-use bko_apps_core::api::{DatabaseLog, Postgres, PostgresStatus};
+use bko_apps_core::api::{DatabaseBackup, DatabaseLog, Postgres, PostgresStatus};
 use bko_base::json;
 use bko_base::object::Live;
 use bko_workload::live;
@@ -176,7 +176,7 @@ pub(super) fn closed(pass: &Pass<'_>) -> Option<State> {
 }
 
 /// Whether no dump has begun since the database changed its version.
-pub(crate) fn needs_dump(pass: &Pass<'_>, status: &PostgresStatus) -> bool {
-    let last_dump = status.backups.first().and_then(|dump| dump.started_at.as_ref()).map(|time| time.0);
+pub(crate) fn needs_dump(pass: &Pass<'_>, dumps: &[DatabaseBackup]) -> bool {
+    let last_dump = dumps.first().and_then(|dump| dump.started_at.as_ref()).map(|time| time.0);
     stored(pass).and_then(|record| record.switched_at) > last_dump
 }

@@ -18,7 +18,7 @@ use crate::dump::{self, PROVED};
 use crate::jobs::state::ObservedJob;
 use crate::jobs::{self, Progress};
 use crate::pass::Write;
-use crate::postgres::{DatabaseToCopy, Load};
+use crate::backups::dump::{DatabaseToCopy, Load};
 
 /// Waits until each database has a verified dump that is recent enough. A pull request's preview that copies another
 /// app's database uses the dumps of that database.

@@ -21,7 +21,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::pass::{self, Pass, Write};
-use crate::postgres::{DatabaseToCopy, Jobs, Source};
+use crate::backups::dump::{DatabaseToCopy, Jobs, Source};
 use crate::project::Project;
 
 /// The timeout of the step `Backup`, and also of the step `Restore`.

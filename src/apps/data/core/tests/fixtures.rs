@@ -15,7 +15,7 @@ use self::store::Store;
 pub(super) use self::store::decode;
 pub(super) use crate::names::BACKUP_NAMESPACE as BACKUPS;
 use crate::pass::{Plan, Write};
-use crate::postgres::Source;
+use crate::backups::dump::Source;
 
 /// The namespace of the app "shop".
 pub(super) const PROJECT: &str = "app-shop";

@@ -8,7 +8,7 @@ use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_apps_data_core::dump::listing::{Listing, REQUEST, SECRET};
 use bko_apps_data_core::dump::log::Span;
 use bko_apps_data_core::dump::{PROVED, SEED_SECRET};
-use bko_apps_data_core::postgres::LOG;
+use bko_apps_data_core::backups::dump::LOG;
 use bko_base::{condition, json};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -46,10 +46,10 @@ pub async fn backups(ctx: &Context, name: &str) -> Outcome<Vec<DatabaseBackup>> 
 pub(crate) async fn backups_of(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Vec<DatabaseBackup>> {
     let is_answered = refresh(ctx).await.is_some();
     let (listing, warning) = current(ctx).await;
-    let listing = listing.of_kind(kind);
     if let Some(database) = find(ctx, kind, name).await? {
-        return Ok(listing.backups(name, Resource::new(kind, &database, &[]).backups()));
+        return Ok(listing.backups(kind.into(), name, Resource::new(kind, &database, &[]).backups()));
     }
+    let listing = listing.of_kind(kind);
     match (listing.databases.get(name), warning.filter(|_| !is_answered || listing.problem.is_some())) {
         // No status could carry the warning.
         (_, Some(why)) => {
@@ -68,16 +68,15 @@ pub(crate) async fn backups_of(ctx: &Context, kind: AddonKind, name: &str) -> Ou
 /// Puts the last listing into the status of a database, which by itself knows only the backups of this one object.
 pub(super) async fn complete(ctx: &Context, mut database: Resource) -> Resource {
     let (listing, warning) = current(ctx).await;
-    let listing = listing.of_kind(database.kind);
     if listing.listed_at.is_some() {
-        let all = listing.backups(&database.name, database.backups());
+        let all = listing.backups(database.kind.into(), &database.name, database.backups());
         match all.iter().find(|backup| backup.phase == PROVED) {
             Some(newest) => database.status.insert("lastGoodBackup".into(), json::to_value(&newest.started_at)),
             None => database.status.remove("lastGoodBackup"),
         };
         database.status.insert("backups".into(), json::to_value(&all));
     }
-    if let Some(log) = listing.logs.get(&database.name) {
+    if let Some(log) = listing.logs.get(&database.name).filter(|_| database.kind == Postgres) {
         let mut spans = Vec::from_iter(log.spans.iter().map(|&span| Restorable { span, ongoing: false }));
         let is_streaming = condition::is_true(&database.status_as::<AddonStatus>().conditions, LOG);
         if let Some(last) = spans.last_mut().filter(|_| is_streaming && !log.wants_base) {

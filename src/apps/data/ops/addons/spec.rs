@@ -8,7 +8,7 @@ use bko_apps_core::config::Config;
 use bko_apps_data_core::bucket::browsers;
 use bko_apps_data_core::dump::job::{BACKUP_URL, CA};
 use bko_apps_data_core::postgres::Provider;
-use bko_apps_data_core::{mariadb, names, postgres, redis, volume_backups};
+use bko_apps_data_core::{backups, mariadb, names, postgres, redis};
 use bko_base::value::strict;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -191,22 +191,22 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
     let said = Value::Object(said.map(|(name, value)| (name.clone(), value.clone())).collect());
     let fault = match kind {
         AddonKind::Postgres => strict::read(&said).and_then(|spec: PostgresSpec| {
-            spec.backups.iter().try_for_each(postgres::check_backups)?;
+            spec.backups.iter().try_for_each(backups::check_database)?;
             Ok(config.and_then(|it| postgres::check(&spec, it).err()))
         }),
         AddonKind::MariaDb => strict::read(&said).and_then(|spec: MariaDbSpec| {
-            spec.backups.iter().try_for_each(postgres::check_backups)?;
+            spec.backups.iter().try_for_each(backups::check_database)?;
             Ok(config.and_then(|it| mariadb::check(&spec, it).err()))
         }),
         AddonKind::Redis => strict::read(&said).and_then(|spec: RedisSpec| {
-            spec.backups.iter().try_for_each(volume_backups::check)?;
+            spec.backups.iter().try_for_each(backups::check)?;
             Ok(config.and_then(|it| redis::check(&spec, it).err()))
         }),
         AddonKind::ObjectBucket => strict::read(&said).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
             // So small a number is one that lacks its unit.
             Some(..1024) => Err("maxBytes: expected at least 1024; for example, 10 GiB is 10737418240".into()),
             _ => {
-                spec.backups.iter().try_for_each(volume_backups::check)?;
+                spec.backups.iter().try_for_each(backups::check)?;
                 browsers::check(&spec).map(|()| config.and_then(|it| browsers::unserved(&spec, it)))
             }
         }),

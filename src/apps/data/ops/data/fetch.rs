@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bko_api::socket::Socket;
 use bko_apps_core::api::{App, FETCH, annotation, label};
-use bko_apps_data_core::volume_backups::BackupSource;
+use bko_apps_core::backup_source::BackupSource;
 use bko_base::condition;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;

@@ -8,7 +8,6 @@ use bko_apps_core::api::{App, DataStatus, DatabaseBackup, ReleaseSpec, annotatio
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::update_point::SavedData;
 use bko_apps_data_core::dump::PROVED;
-use bko_apps_data_core::volume_backups;
 use bko_base::json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -59,7 +58,7 @@ pub(crate) async fn covered(ctx: &Context, app: &App, live: &ReleaseSpec) -> Out
         let kind = kind(kind_name)?;
         let object = existing(ctx, kind, name).await?;
         let why_not = if kind == DataKind::Volume {
-            volume_backups::is_opted_out(&typed(kind, &object)?, Some(&app.spec)).then_some("its backups are off")
+            typed(kind, &object)?.is_opted_out(Some(&app.spec)).then_some("its backups are off")
         } else if kind.row().backup_method == BackupMethod::Dump {
             (!object.data["spec"]["urlFrom"].is_null()).then_some("it is an external database")
         } else {

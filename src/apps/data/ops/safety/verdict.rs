@@ -1,17 +1,17 @@
 //! How one piece of data stands, by its status. Pure.
 
-use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, MariaDb, Postgres, RESTORED};
+use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, RESTORED};
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::{data_loss, preview};
-use bko_apps_data_core::postgres::{self, LOG};
-use bko_apps_data_core::volume_backups::{self, BackupSource};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_data_core::backups;
+use bko_apps_data_core::backups::dump::{self, LOG};
 use bko_apps_data_core::whereabouts;
 use bko_backup_cluster::Status;
 use bko_base::condition;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
-use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -101,30 +101,21 @@ type Verdict = (State, String);
 
 impl Judge<'_> {
     /// A database, and its log if that is backed up.
-    pub(super) fn database(&self, database: &Postgres) -> Vec<Piece> {
-        self.database_of(DataKind::Postgres, database)
-    }
-
-    pub(super) fn mariadb(&self, database: &MariaDb) -> Vec<Piece> {
-        self.database_of(DataKind::MariaDb, &database.as_database())
-    }
-
-    fn database_of(&self, kind: DataKind, database: &Postgres) -> Vec<Piece> {
-        let (name, status) = (database.name_any(), database.status.clone().unwrap_or_default());
-        let conditions = &status.addon.conditions;
+    pub(super) fn database(&self, source: &BackupSource) -> Vec<Piece> {
+        let (kind, name, conditions) = (source.kind, source.name(), &source.conditions);
+        let (database, data) = (source.database(), &source.data);
         let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
         let log = condition::find(conditions, LOG).filter(|log| log.reason != "NotSupported");
-        let dumped_at = self.here(status.last_good_backup.as_ref(), conditions);
-        let is_external = status.provider.as_deref() == Some("external") || database.spec.url_from.is_some();
-        let verdict = match restoring(database.spec.recovery.is_some(), status.addon.phase.as_deref(), conditions) {
+        let dumped_at = self.here(data.last_good_backup.as_ref(), conditions);
+        let verdict = match restoring(source.recovery.is_some(), source.phase.as_deref(), conditions) {
             Some(verdict) => verdict,
-            None if is_external && database.spec.backups.is_none() => {
+            None if source.is_opted_out(None) => {
                 (State::Excluded, "hosted externally, with no backup schedule here".into())
             }
             None if reason == Some("NoPlace") || self.lack(kind).is_some() => (State::Off, NO_LOCATION.into()),
             None => {
-                let trouble = postgres::backup_trouble(database, self.now);
-                match scheduled(trouble, postgres::has_failed(&status), dumped_at.is_some()) {
+                let trouble = backups::trouble(source, self.now);
+                match scheduled(trouble, backups::has_failed(source), dumped_at.is_some()) {
                     (State::Proved, _) if log.is_none() && kind == DataKind::Postgres => {
                         (State::Proved, "point-in-time recovery is off; only dumps can be restored".into())
                     }
@@ -132,11 +123,11 @@ impl Judge<'_> {
                 }
             }
         };
-        let dumps = self.piece(kind, &name, dumped_at, verdict);
-        let mut dumps = Piece { since: since(&database.metadata, conditions, &status.backups), ..dumps };
+        let dumps = self.piece(kind, name, dumped_at, verdict);
+        let mut dumps = Piece { since: since(&source.metadata, conditions, &data.backups), ..dumps };
         let Some(log) = log else { return vec![dumps] };
-        let proved_at = self.here(status.log.as_ref().and_then(|log| log.last_good_base.as_ref()), conditions);
-        let (state, detail) = match postgres::log_trouble(database, self.now) {
+        let proved_at = self.here(database.log.as_ref().and_then(|log| log.last_good_base.as_ref()), conditions);
+        let (state, detail) = match dump::log_trouble(source, self.now) {
             Some(why) => (State::Failed, why),
             None if log.status == "True" && proved_at.is_some() => (State::Proved, String::new()),
             None => (State::Waiting, log.message.clone()),
@@ -144,7 +135,7 @@ impl Judge<'_> {
         // A restore needs no dump while the log leads to the newest state.
         if state == State::Proved && dumps.detail == FIRST {
             let verdict = (state, "point-in-time recovery works, but there is no dump yet".into());
-            dumps = Piece { since: dumps.since, ..self.piece(kind, &name, proved_at.clone(), verdict) };
+            dumps = Piece { since: dumps.since, ..self.piece(kind, name, proved_at.clone(), verdict) };
         }
         let command = format!("bko-install app pg info {name} --app {}", self.project);
         let log = Piece { kind: LOG.into(), state, proved_at, detail, command, since: None, ..dumps.clone() };
@@ -160,7 +151,7 @@ impl Judge<'_> {
         let proved_at = self.here(data.last_good_backup.as_ref(), conditions);
         let had_data = data.last_good_backup.is_some() || whereabouts::moved_at(conditions).is_some();
         let is_preview = self.app.is_some_and(|app| preview::parent(&app.metadata).is_some());
-        let is_opted_out = volume_backups::is_opted_out(backup_source, self.app.map(|app| &app.spec));
+        let is_opted_out = backup_source.is_opted_out(self.app.map(|app| &app.spec));
         let verdict = match (restoring, self.lack(kind)) {
             (Some(verdict), _) => verdict,
             _ if is_preview => excluded("previews are not backed up"),
@@ -175,8 +166,8 @@ impl Judge<'_> {
                 let is_proved = proved_at.is_some();
                 // Data that is older than the installation's backups is late from their first moment on.
                 let is_first = matches!(&data.backups[..], [only] if only.ended_at.is_none()) && !is_proved;
-                let trouble = volume_backups::trouble(backup_source, self.now).filter(|_| !is_first);
-                scheduled(trouble, volume_backups::has_failed(backup_source), is_proved)
+                let trouble = backups::trouble(backup_source, self.now).filter(|_| !is_first);
+                scheduled(trouble, backups::has_failed(backup_source), is_proved)
             }
         };
         let name = metadata.name.as_deref().unwrap_or_default();

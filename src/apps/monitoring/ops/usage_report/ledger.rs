@@ -2,15 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use bko_apps_core::api::{App, RESTORED, label};
+use bko_apps_core::api::{App, label};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::Disk;
 use bko_apps_core::{claims, preview, project};
 use bko_apps_metrics::samples::Samples;
-use bko_base::condition;
 use bko_workload::fields::MetadataExt as _;
 use kube::core::ObjectMeta;
 
@@ -97,13 +96,9 @@ impl Observed {
 
     /// Whether a database is still being filled from a backup, after which its app may switch to it.
     fn is_being_restored(&self, namespace: &str, (kind, name): (DataKind, &str)) -> bool {
-        let mariadbs = Vec::from_iter(self.objects.mariadbs.iter().map(|one| Arc::new(one.as_database())));
-        let all = if kind == DataKind::MariaDb { &mariadbs } else { &self.objects.databases };
-        all.iter().any(|one| {
-            let is_it = one.metadata.namespace() == namespace && one.metadata.name() == name;
-            let is_done = one.status.as_ref().is_some_and(|it| condition::is_true(&it.addon.conditions, RESTORED));
-            is_it && one.spec.recovery.is_some() && !is_done
-        })
+        let postgres = self.objects.databases.iter().map(|one| BackupSource::from(one.as_ref()));
+        let mut all = postgres.chain(self.objects.mariadbs.iter().map(|one| BackupSource::from(one.as_ref())));
+        all.any(|one| (one.kind, one.namespace(), one.name()) == (kind, namespace, name) && one.pending_recovery().is_some())
     }
 
     fn data_key(&self, app: &App, (kind, name): (DataKind, &str)) -> Key {

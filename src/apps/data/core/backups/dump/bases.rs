@@ -4,18 +4,18 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{DatabaseLog, Postgres, PostgresStatus};
+use bko_apps_core::api::DatabaseLog;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::jobs::Jobs;
+use super::method::DumpPass;
 use super::task::{self, Task};
 use crate::dump::job::{LOG_URL, LogOrder, Order, Report};
 use crate::job_failure::Failure;
 use crate::backups::history::{self, BackupPhase, History, StoredBackup};
-use crate::backups::schedule;
+use crate::backups::schedule::{self, Schedule};
 use crate::jobs::Outcome;
-use crate::pass::{Pass, Write, hash};
+use crate::pass::hash;
 use crate::postgres::replication;
 
 /// The most base backups that gaps in the log may cause in an hour. Each reads the whole database.
@@ -33,35 +33,24 @@ pub(super) fn last_stored(log: &DatabaseLog) -> Option<Timestamp> {
     listed.or(log.last_good_base.as_ref()).map(|time| time.0)
 }
 
-/// Advances the running base backup, or begins one that is due. Returns the Event of one that has finished. `is_up`
-/// says that the database accepts connections, and `is_needed` that no base backup leads to the newest log.
-pub(super) fn keep(
-    pass: &mut Pass<'_>,
-    (database, status): (&Postgres, &PostgresStatus),
-    log: &mut DatabaseLog,
-    jobs: &Jobs,
-    (is_up, is_needed): (bool, bool),
-) -> Option<Write> {
+/// Advances the running base backup, or begins one that is due. `is_up` says that the database accepts connections, and
+/// `is_needed` that no base backup leads to the newest log.
+pub(super) fn keep(pass: &mut DumpPass<'_>, log: &mut DatabaseLog, is_up: bool, is_needed: bool) {
     if let Some(base) = history::running(&log.bases) {
-        let outcome = advance(pass, (database, status), &base.name, jobs, is_up);
-        return History::of_bases(log).record(outcome, pass.now);
+        let outcome = advance(pass, &base.name, is_up);
+        return pass.after.extend(History::of_bases(log).record(outcome, pass.now));
     }
-    let due = due((database, status), log, is_needed, pass.now).filter(|_| is_up && !pass.is_deleted())?;
+    let Some(due) = due(pass, log, is_needed).filter(|_| is_up && !pass.method.addon.is_deleted()) else { return };
     pass.again(due.duration_since(pass.now).max(SignedDuration::from_secs(1)).unsigned_abs());
     if due <= pass.now {
         History::of_bases(log).begin(None, pass.now);
     }
-    None
 }
 
 /// When the next base backup is due. `None` while a dump goes first, and while the log is not being stored, since a
 /// base backup is useless without it.
-fn due(
-    (database, status): (&Postgres, &PostgresStatus),
-    log: &DatabaseLog,
-    is_needed: bool,
-    now: Timestamp,
-) -> Option<Timestamp> {
+fn due(pass: &DumpPass<'_>, log: &DatabaseLog, is_needed: bool) -> Option<Timestamp> {
+    let now = pass.now;
     let since = log.streaming_since.as_ref()?;
     let Some(last) = log.bases.first() else { return Some(now) };
     // The log has resumed since that failure, so its cause may be gone.
@@ -73,29 +62,25 @@ fn due(
         let paced = oldest.and_then(|time| time.0.checked_add(SignedDuration::from_hours(1)).ok());
         return schedule::retry(&log.bases, SignedDuration::from_mins(1)).or(paced).or(Some(now));
     }
-    match status.backups.first() {
+    match pass.data.backups.first() {
         Some(dump) if BackupPhase::of(dump) == BackupPhase::Running => None,
         Some(dump) if dump.request.is_some() && BackupPhase::of(dump).is_stored() && dump.name > last.name => Some(now),
-        _ => schedule::of_database(database, status)?.ok()?.due(now, &log.bases),
+        _ => Schedule::of_source(pass.source).ok()?.due(now, &log.bases),
     }
 }
 
 /// Advances the Job of the running base backup with this name.
-fn advance(
-    pass: &mut Pass<'_>,
-    (database, status): (&Postgres, &PostgresStatus),
-    name: &str,
-    jobs: &Jobs,
-    is_up: bool,
-) -> Result<Outcome<StoredBackup>, Failure> {
-    let Some(url) = replication::url(pass) else {
-        pass.again(Duration::from_secs(1));
+fn advance(pass: &mut DumpPass<'_>, name: &str, is_up: bool) -> Result<Outcome<StoredBackup>, Failure> {
+    let (jobs, addon) = (pass.method.jobs, &mut pass.method.addon);
+    let Some(url) = replication::url(addon) else {
+        addon.again(Duration::from_secs(1));
         return Ok(Outcome::waiting("waiting for the server to apply its new password"));
     };
-    let order = Order { log: Some(LogOrder::default()), ..task::backup_order(database, name) };
-    let mut task = Task::new(pass, (database, status), (job_name(pass.metadata, name), task::BASE), pass.name, order)?;
+    let retention_hours = schedule::retention_hours(&pass.source.backups).ok();
+    let order = Order { name: Some(name.into()), retention_hours, log: Some(LogOrder::default()), ..Order::default() };
+    let mut task = Task::new(addon, pass.source, (job_name(addon.metadata, name), task::BASE), addon.name, order)?;
     task.files.insert(LOG_URL.into(), url);
-    Ok(jobs.back_up(pass, task, is_up)?.map(stored))
+    Ok(jobs.back_up(addon, task, is_up)?.map(stored))
 }
 
 /// Describes a stored base backup for the list in the status.

@@ -6,6 +6,7 @@
 //! connects to the preview has no key for the original dump.
 
 use bko_apps_core::api::Postgres;
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Config;
 use bko_apps_core::preview::data;
 use k8s_openapi::api::core::v1::Secret;
@@ -64,7 +65,7 @@ impl<'a> Task<'a> {
         let scratch_image = major.and_then(|major| task::scratch_image(config, &major.to_string()));
         let scratch_image = scratch_image
             .ok_or_else(|| Failure::other("the installation has no image for the source's PostgreSQL version"))?;
-        let disk_gibibytes = self.disk_gibibytes.max(task::disk_gibibytes(&source.database));
+        let disk_gibibytes = self.disk_gibibytes.max(task::disk_gibibytes(BackupSource::from(&source.database).database()));
         let order = Order {
             place: self.order.place,
             reader: self.order.reader,

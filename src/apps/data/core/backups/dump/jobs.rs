@@ -51,7 +51,7 @@ pub struct Jobs {
     pub key: Vec<u8>,
     /// The Deployments that store this database's write-ahead log.
     pub streamers: Streamers,
-    /// If this database is to be a copy of another app's: the original, or why it cannot be copied.
+    /// If this database claims to be a copy of another app's: the original, or why it cannot be copied.
     pub source: Option<Result<Source, String>>,
 }
 

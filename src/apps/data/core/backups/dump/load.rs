@@ -53,8 +53,7 @@ fn job_name(pass: &Pass<'_>) -> String {
 
 impl DatabaseToCopy<'_> {
     fn task<'a>(&self, pass: &Pass<'a>) -> Result<Task<'a>, Failure> {
-        let status = self.database.status.clone().unwrap_or_default();
-        Task::new(pass, (self.database, &status), (job_name(pass), task::RESTORE), pass.name, Order::default())
+        Task::new(pass, &self.database.into(), (job_name(pass), task::RESTORE), pass.name, Order::default())
     }
 
     fn scrubbed<'a>(&self, pass: &Pass<'a>, task: Task<'a>) -> Result<Task<'a>, Failure> {

@@ -6,19 +6,20 @@
 //! A *gap* is a missing part of the log. Nothing after a gap can be restored until there is a new base backup. The pod
 //! becomes unready at each gap, and the location is listed whenever it is ready again, so the listing shows the gap.
 
-use bko_apps_core::api::{DatabaseBackup, DatabaseLog, Postgres, PostgresStatus};
+use bko_apps_core::api::{DatabaseBackup, DatabaseLog};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
-use bko_base::{condition, printable};
+use bko_base::condition;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::jobs::Jobs;
+use super::method::DumpPass;
 use super::{bases, streamer};
-use crate::dump::listing::{self, Listing};
+use crate::dump::listing::Listing;
 use crate::backups::health::OVERDUE;
 use crate::backups::history::{self, BackupPhase};
-use crate::backups::schedule;
-use crate::pass::{Pass, WHILE_UNWATCHED, Write};
+use crate::backups::schedule::Schedule;
+use crate::pass::WHILE_UNWATCHED;
 use crate::postgres::replication;
 
 /// The condition that is true while a database can be restored to within seconds of its latest write.
@@ -35,19 +36,18 @@ const STREAMER_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 const BASE_START_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 
 /// Whether a database's newest writes cannot be restored, or its last base backup has failed or is not verified.
-pub fn has_failed(status: &PostgresStatus) -> bool {
-    condition::find(&status.addon.conditions, LOG)
+pub fn has_failed(source: &BackupSource) -> bool {
+    condition::find(&source.conditions, LOG)
         .is_some_and(|log| [INTERRUPTED, GAP, BASE_FAILED].contains(&log.reason.as_str()))
 }
 
 /// What is wrong with the backup of a database's log, once that has had the time to pass by itself.
-pub fn trouble(database: &Postgres, now: Timestamp) -> Option<String> {
-    let status = database.status.as_ref()?;
-    let (log, reported) = (status.log.as_ref()?, condition::find(&status.addon.conditions, LOG)?);
+pub fn trouble(source: &BackupSource, now: Timestamp) -> Option<String> {
+    let (log, reported) = (source.database().log.as_ref()?, condition::find(&source.conditions, LOG)?);
     let lasted = now.duration_since(reported.last_transition_time.0);
     let is_wrong = match reported.reason.as_str() {
         STREAMING => {
-            let due = schedule::of_database(database, status)?.ok()?.due(log.last_good_base.as_ref()?.0, &[])?;
+            let due = Schedule::of_source(source).ok()?.due(log.last_good_base.as_ref()?.0, &[])?;
             let late = now.duration_since(due);
             return (late > OVERDUE)
                 .then(|| format!("a base backup for point-in-time recovery is {} hours overdue", late.as_hours()));
@@ -59,59 +59,58 @@ pub fn trouble(database: &Postgres, now: Timestamp) -> Option<String> {
     is_wrong.then(|| reported.message.clone())
 }
 
-/// Reconciles the pod that stores the write-ahead log, the base backups and the condition `Log`. Returns the Events to
-/// write after the status.
-pub(super) fn keep(
-    pass: &mut Pass<'_>,
-    database: &Postgres,
-    status: &mut PostgresStatus,
-    jobs: &Jobs,
-    is_up: bool,
-) -> Vec<Write> {
-    let (mut log, mut after) = (status.log.take().unwrap_or_default(), Vec::new());
-    let provider = status.provider.clone().filter(|_| pass.kind == AddonKind::Postgres && replication::is_on(pass));
-    let (reason, message) = match provider.as_deref() {
-        None => {
-            pass.plan.writes.extend(jobs.streamers.clear(None));
-            status.addon.conditions.retain(|condition| condition.type_ != LOG);
-            return after;
-        }
+/// Whether the installation backs up the log of this database, provided that its server is a builtin one.
+pub(super) fn is_wanted(pass: &DumpPass<'_>) -> bool {
+    pass.method.addon.kind == AddonKind::Postgres && replication::is_on(&pass.method.addon)
+}
+
+/// Deletes the pod that stores the write-ahead log, and the log's part of the status.
+pub(super) fn stop(pass: &mut DumpPass<'_>) {
+    pass.method.addon.plan.writes.extend(pass.method.jobs.streamers.clear(None));
+    pass.method.log = None;
+    pass.remove_condition(LOG);
+}
+
+/// Reconciles the pod that stores the write-ahead log, the base backups and the condition `Log`.
+pub(super) fn keep(pass: &mut DumpPass<'_>) {
+    let (source, mut log) = (pass.source, pass.method.log.take().unwrap_or_default());
+    let (reason, message) = match source.database().provider.as_deref().filter(|_| is_wanted(pass)) {
+        None => return stop(pass),
         Some("builtin") => {
-            let stream = streamer::keep(pass, (database, status), jobs, is_up);
-            let second = || Timestamp::from_second(pass.now.as_second()).ok().map(Time);
-            log.streaming_since = log.streaming_since.take().or_else(second).filter(|_| stream.is_ok());
-            let listing = pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default();
+            let is_up = pass.method.is_up && pass.has_seed();
+            let stream = streamer::keep(&mut pass.method.addon, source, pass.method.jobs, is_up);
+            let second = Timestamp::from_second(pass.now.as_second()).ok().map(Time);
+            log.streaming_since = log.streaming_since.take().or(second).filter(|_| stream.is_ok());
+            let listing = pass.listing();
             let is_needed = bases::last_stored(&log).is_none() || has_gap(pass, &log, &listing);
-            after.extend(bases::keep(pass, (database, status), &mut log, jobs, (is_up, is_needed)));
+            bases::keep(pass, &mut log, is_up, is_needed);
             let reported = match stream {
                 Ok(()) => while_streaming(pass, &log, &listing),
-                Err(failure) => while_stopped(pass, status, &log, &failure.to_string()),
+                Err(failure) => while_stopped(pass, &log, &failure.to_string()),
             };
-            status.log = Some(log);
+            pass.method.log = Some(log);
             reported
         }
         Some(other) => {
             ("NotSupported", format!("the provider {other} supports only dumps, so point-in-time recovery is off"))
         }
     };
-    let (conditions, message) = (&mut status.addon.conditions, printable::line(&message, 1000));
-    if reason == GAP && condition::find(conditions, LOG).is_none_or(|old| old.reason != GAP) {
-        after.push(Write::Event { is_warning: true, reason: "LogGap".into(), message: message.clone() });
+    if pass.set_condition(LOG, reason == STREAMING, reason, &message) && reason == GAP {
+        pass.event(true, "LogGap", &message);
     }
-    condition::set(conditions, condition::new(LOG, reason == STREAMING, reason, &message, None, pass.now));
-    after
 }
 
 /// Whether the listing shows a gap that no base backup follows. A listing older than the newest base does not count.
-fn has_gap(pass: &Pass<'_>, log: &DatabaseLog, listing: &Listing) -> bool {
-    listing.listed_at >= bases::last_stored(log) && listing.logs.get(pass.name).is_some_and(|log| log.wants_base)
+fn has_gap(pass: &DumpPass<'_>, log: &DatabaseLog, listing: &Listing) -> bool {
+    let wants_base = listing.logs.get(pass.source.name()).is_some_and(|log| log.wants_base);
+    wants_base && listing.listed_at >= bases::last_stored(log)
 }
 
 /// The reason and message for the condition `Log` while the write-ahead log is not being stored.
-fn while_stopped(pass: &mut Pass<'_>, status: &PostgresStatus, log: &DatabaseLog, why: &str) -> (&'static str, String) {
+fn while_stopped(pass: &mut DumpPass<'_>, log: &DatabaseLog, why: &str) -> (&'static str, String) {
     // The reasons of its pod are not watched.
     pass.again(WHILE_UNWATCHED);
-    let is_young = condition::find(&status.addon.conditions, LOG).is_none_or(|old| {
+    let is_young = pass.old_condition(LOG).is_none_or(|old| {
         old.reason == STARTING && pass.now.duration_since(old.last_transition_time.0) < STREAMER_START_TIMEOUT
     });
     if is_young && log.bases.is_empty() {
@@ -121,7 +120,7 @@ fn while_stopped(pass: &mut Pass<'_>, status: &PostgresStatus, log: &DatabaseLog
 }
 
 /// The reason and message for the condition `Log` while the write-ahead log is being stored.
-fn while_streaming(pass: &Pass<'_>, log: &DatabaseLog, listing: &Listing) -> (&'static str, String) {
+fn while_streaming(pass: &DumpPass<'_>, log: &DatabaseLog, listing: &Listing) -> (&'static str, String) {
     let about =
         |base: &DatabaseBackup| format!("base {}: {}", base.name, base.message.as_deref().unwrap_or("starting"));
     let next = history::running(&log.bases).map_or("one is about to start".into(), about);

@@ -4,23 +4,23 @@
 //!
 //! A failed Job is kept for some minutes, so that its failure stays visible. Deleting it starts the next attempt.
 
-use bko_apps_core::api::{Postgres, PostgresStatus, READY, RESTORED, RESTORED_EARLIER, RESTORING, Recovery};
+use bko_apps_core::api::{READY, RESTORED, RESTORED_EARLIER, RESTORING, Recovery};
 use bko_apps_core::bindings::AddonKind;
-use bko_apps_core::preview::data;
-use bko_base::{condition, elapsed, printable};
+use bko_base::{elapsed, printable};
 use jiff::SignedDuration;
 
-use super::jobs::{self, Jobs};
+use super::jobs;
+use super::method::DumpPass;
 use super::task::{self, Task};
+use crate::backups::health::NO_LOCATION;
+use crate::backups::restore::{self, Target};
 use crate::dump;
 use crate::dump::job::{LogOrder, Order, Report};
-use crate::dump::listing::{self, Listing};
 use crate::job_failure::{Failure, Reason};
 use crate::jobs::Outcome;
 use crate::jobs::state::ObservedJob;
-use crate::names;
-use crate::pass::{Pass, Phase, State, Write};
-use crate::unfilled::{MISSING, NO_SERVER, RESTORE_FAILED, WAITING_FOR_SERVER};
+use crate::pass::{Pass, Phase, State};
+use crate::unfilled::{INVALID, MISSING, NO_SERVER, RESTORE_FAILED, WAITING_FOR_SERVER};
 
 /// The least time between the starts of two attempts.
 const RETRY_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
@@ -30,49 +30,26 @@ const RETRY_DELAY: SignedDuration = SignedDuration::from_mins(3);
 const SOURCE_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(10);
 const WITHOUT: &str = "if you remove spec.recovery, the database is used as it is, which may be empty";
 
-/// The recovery that a database still waits for.
-pub(super) fn pending<'a>(database: &'a Postgres, status: &PostgresStatus) -> Option<&'a Recovery> {
-    database.spec.recovery.as_ref().filter(|_| !condition::is_true(&status.addon.conditions, RESTORED))
-}
-
 /// Keeps the condition `WaitingForServer` exactly as long as a restore waits for a server that is starting.
-pub(super) fn report_wait(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus, server: &State) {
-    if pending(database, status).is_some() && server.phase == Phase::Pending {
-        let waiting = condition::new(WAITING_FOR_SERVER, true, WAITING_FOR_SERVER, NO_SERVER, None, pass.now);
-        condition::set(&mut status.addon.conditions, waiting);
+pub(super) fn report_wait(pass: &mut DumpPass<'_>) {
+    if pass.source.pending_recovery().is_some() && pass.method.state.phase == Phase::Pending {
+        pass.set_condition(WAITING_FOR_SERVER, true, WAITING_FOR_SERVER, NO_SERVER);
     } else {
-        status.addon.conditions.retain(|condition| condition.type_ != WAITING_FOR_SERVER);
+        pass.remove_condition(WAITING_FOR_SERVER);
     }
-}
-
-/// Validates `spec.recovery`, and turns it into the instructions for a Job.
-fn order(recovery: &Recovery, database: &str) -> Result<Order, String> {
-    names::check(&recovery.from).map_err(|why| format!("recovery.from: {why}"))?;
-    let not_after = dump::check_recovery(recovery.backup.as_deref(), recovery.target_time.as_deref())?;
-    let (keeps_data, skips_errors) = (recovery.from == database, recovery.skip_errors == Some(true));
-    Ok(Order { name: recovery.backup.clone(), not_after, keeps_data, skips_errors, ..Order::default() })
-}
-
-fn listed(pass: &Pass<'_>) -> Listing {
-    pass.project.secret(listing::SECRET).and_then(Listing::of).unwrap_or_default().of_kind(pass.kind)
 }
 
 /// The task of a restore. It may replay the write-ahead log for a point in time, or under the database's own name.
-fn task<'a>(
-    pass: &Pass<'a>,
-    database: (&Postgres, &PostgresStatus),
-    from: &str,
-    mut order: Order,
-) -> Result<Task<'a>, Failure> {
-    let name = jobs::name(pass.metadata, "restore");
-    let listing = listed(pass);
+fn task<'a>(pass: &DumpPass<'a>, from: &str, mut order: Order) -> Result<Task<'a>, Failure> {
+    let (addon, listing) = (&pass.method.addon, pass.listing());
+    let name = jobs::name(addon.metadata, "restore");
     let (log, time) = (listing.logs.get(from), order.not_after);
-    let may_have_log = pass.kind == AddonKind::Postgres && (log.is_some() || pass.config.backup.log);
+    let may_have_log = addon.kind == AddonKind::Postgres && (log.is_some() || pass.config.backup.log);
     if order.name.is_some() || (time.is_none() && !order.keeps_data) || !may_have_log {
-        return Task::new(pass, database, (name, task::RESTORE), from, order);
+        return Task::new(addon, pass.source, (name, task::RESTORE), from, order);
     }
     order.log = Some(LogOrder::default());
-    let mut task = Task::new(pass, database, (name, task::REPLAY), from, order)?;
+    let mut task = Task::new(addon, pass.source, (name, task::REPLAY), from, order)?;
     if let Some(major) = log.and_then(|log| log.version_at(time)) {
         let missing = || {
             format!(
@@ -88,13 +65,14 @@ fn task<'a>(
 
 /// For a restore under the database's own name: advice to take the newest verified dump other than the one that has
 /// failed. Only a person may choose that, since it loses later writes.
-fn fallback(pass: &Pass<'_>, order: &Order, failure: &Failure) -> Option<String> {
-    let dumps = listed(pass).databases.remove(pass.name).filter(|_| order.keeps_data)?;
+fn fallback(pass: &DumpPass<'_>, order: &Order, failure: &Failure) -> Option<String> {
+    let (source, listing) = (pass.source, order.keeps_data.then(|| pass.listing())?);
+    let dumps = listing.stored(source.kind, source.name());
     let has_failed = |name: &String| order.name.as_ref() == Some(name) || failure.backup.as_ref() == Some(name);
     let proved = dumps.iter().filter(|one| one.phase == dump::PROVED && !has_failed(&one.name));
     let mut dated = proved.filter_map(|one| Some((&one.name, dump::begun(&one.name)?)));
     let (name, begun) = dated.find(|(_, begun)| order.not_after.is_none_or(|latest| *begun <= latest))?;
-    let (verb, database, app) = (pass.kind.verb(), pass.name, pass.namespace.strip_prefix("app-")?);
+    let (verb, database, app) = (source.kind.verb(), source.name(), source.namespace().strip_prefix("app-")?);
     Some(format!(
         "if that cannot be fixed, there is a verified dump from {begun}, {} old: `bko-install app {verb} restore \
              {database} --as {database} --backup {name} --app {app}` restores it, and loses everything written \
@@ -104,8 +82,8 @@ fn fallback(pass: &Pass<'_>, order: &Order, failure: &Failure) -> Option<String>
 }
 
 /// The state of a database whose restore has failed.
-fn failed_state(pass: &Pass<'_>, order: &Order, mut failure: Failure) -> State {
-    let (command, database) = (format!("bko-install app {}", pass.kind.verb()), pass.name);
+fn failed_state(pass: &DumpPass<'_>, order: &Order, mut failure: Failure) -> State {
+    let (command, database) = (format!("bko-install app {}", pass.source.kind.verb()), pass.source.name());
     if failure.reason == Reason::NoBackup {
         let ways = format!(
             "`{command} accept-empty {database}` uses the database as it is, and \
@@ -131,72 +109,80 @@ fn failed_state(pass: &Pass<'_>, order: &Order, mut failure: Failure) -> State {
     State::failed(RESTORE_FAILED, message)
 }
 
-/// Advances the restore. Returns the database's state, and the writes that must follow its status.
-pub(super) fn keep(
-    pass: &mut Pass<'_>,
-    (database, status): (&Postgres, &mut PostgresStatus),
-    recovery: &Recovery,
-    jobs: &Jobs,
-    server: State,
-) -> (State, Vec<Write>) {
-    let restoring = |how: &str| {
-        State::new(Phase::Restoring, RESTORING, format!("restoring from a backup of {:?}: {how}", recovery.from))
-    };
-    let source = jobs.source.as_ref().filter(|_| data::claimed(database).is_some());
-    let order = match source {
-        None => order(recovery, pass.name),
-        Some(Ok(source)) => Ok(Order { scrub: Some(source.scrub()), ..Order::default() }),
-        Some(Err(why)) => {
+/// Advances the pending restore, and returns the database's state.
+pub(super) fn advance(pass: &mut DumpPass<'_>, recovery: &Recovery, target: Result<Target, String>) -> State {
+    let (jobs, server) = (pass.method.jobs, pass.method.state.clone());
+    let order = match (&jobs.source, target) {
+        (None, Ok(Target { name, not_after, keeps_data })) => {
+            Order { name, not_after, keeps_data, skips_errors: recovery.skip_errors == Some(true), ..Order::default() }
+        }
+        (None, Err(why)) => return State::failed(INVALID, why),
+        (Some(Ok(original)), _) => Order { scrub: Some(original.scrub()), ..Order::default() },
+        (Some(Err(why)), _) => {
             pass.again(SOURCE_POLL_INTERVAL);
-            let way = format!("`bko-install app {} accept-empty {}` skips the restore", pass.kind.verb(), pass.name);
-            return (State::failed("NoCopy", format!("{why}; {way}")), jobs.clear(pass.metadata, &[]));
+            delete_jobs(pass);
+            let (verb, name) = (pass.source.kind.verb(), pass.source.name());
+            let way = format!("`bko-install app {verb} accept-empty {name}` skips the restore");
+            return State::failed("NoCopy", format!("{why}; {way}"));
         }
     };
-    let order = match order {
-        Err(why) => return (State::failed("InvalidSpec", why), Vec::new()),
-        Ok(_) if pass.config.backup.url.is_empty() => {
-            return (State::failed("NoPlace", format!("{}; {WITHOUT}", Failure::no_location())), Vec::new());
-        }
-        Ok(order) => order,
-    };
-    if server.phase != Phase::Ready {
-        let waiting = restoring(&format!("{NO_SERVER}: {}", server.message));
-        return (if server.phase == Phase::Failed { server } else { waiting }, Vec::new());
-    } else if !jobs::ensure_seed(pass) {
-        return (restoring("creating the restore Job"), Vec::new());
+    if !pass.has_location() {
+        State::failed(NO_LOCATION, format!("{}; {WITHOUT}", Failure::no_location()))
+    } else if server.phase == Phase::Failed {
+        server
+    } else if server.phase != Phase::Ready {
+        restoring(recovery, &format!("{NO_SERVER}: {}", server.message))
+    } else if !jobs::ensure_seed(&mut pass.method.addon) {
+        restoring(recovery, "creating the restore Job")
+    } else {
+        attempt(pass, recovery, &order).unwrap_or(server)
     }
-    let job = jobs.find(pass, &jobs::name(pass.metadata, "restore"));
+}
+
+/// Advances the Job of the current attempt. Returns the database's state, or `None` if the restore has succeeded.
+fn attempt(pass: &mut DumpPass<'_>, recovery: &Recovery, order: &Order) -> Option<State> {
+    let jobs = pass.method.jobs;
+    let job = jobs.find(&pass.method.addon, &jobs::name(&pass.source.metadata, "restore"));
     // A Job with outdated SQL may leave data that the new SQL would scrub.
     if job.and_then(|job| jobs::order_of(job.job)).is_some_and(|old| old.scrub != order.scrub) {
-        return (restoring("retrying"), jobs.clear(pass.metadata, &[]));
+        delete_jobs(pass);
+        return Some(restoring(recovery, "retrying"));
     }
-    let mut task = task(pass, (database, status), &recovery.from, order.clone());
-    if let Some(Ok(source)) = source {
-        task = task.and_then(|task| task.scrubbing(source, pass.config));
+    let mut task = task(pass, &recovery.from, order.clone());
+    if let Some(Ok(original)) = &jobs.source {
+        task = task.and_then(|task| task.scrubbing(original, pass.config));
         pass.again(SOURCE_POLL_INTERVAL);
     }
-    match task.and_then(|task| jobs.run(pass, &task, true)) {
-        Ok(Outcome::Running(progress)) => (restoring(&progress.to_string()), Vec::new()),
+    match task.and_then(|task| jobs.run(&mut pass.method.addon, &task, true)) {
+        Ok(Outcome::Running(progress)) => Some(restoring(recovery, &progress.to_string())),
         Ok(Outcome::Succeeded(report)) => {
-            let is_warning = report.warning.is_some();
-            if let Some(message) = shortfall(&report, &order) {
-                let earlier = condition::new(RESTORED_EARLIER, true, RESTORED, &message, None, pass.now);
-                condition::set(&mut status.addon.conditions, earlier);
+            if let Some(message) = shortfall(&report, order) {
+                pass.set_condition(RESTORED_EARLIER, true, RESTORED, &message);
             }
-            let message = restored_message(report, &recovery.from, &order);
-            let restored = condition::new(RESTORED, true, RESTORED, &message, None, pass.now);
-            condition::set(&mut status.addon.conditions, restored);
-            let event = Write::Event { is_warning, reason: RESTORED.into(), message };
-            (server, [vec![event], jobs.clear(pass.metadata, &[])].concat())
+            restore::succeed(pass, report.warning.is_some(), restored_message(&report, &recovery.from, order));
+            delete_jobs(pass);
+            None
         }
-        Err(_) if job.is_some_and(|job| is_outdated(pass, &job, &order)) => {
-            (restoring("retrying"), jobs.clear(pass.metadata, &[]))
+        Err(_) if job.is_some_and(|job| is_outdated(&pass.method.addon, &job, order)) => {
+            delete_jobs(pass);
+            Some(restoring(recovery, "retrying"))
         }
         Err(failure) => {
-            let retries = job.is_some_and(|job| is_retry_due(&job, status));
-            (failed_state(pass, &order, failure), if retries { jobs.clear(pass.metadata, &[]) } else { Vec::new() })
+            if job.is_some_and(|job| is_retry_due(pass, &job)) {
+                delete_jobs(pass);
+            }
+            Some(failed_state(pass, order, failure))
         }
     }
+}
+
+fn restoring(recovery: &Recovery, how: &str) -> State {
+    State::new(Phase::Restoring, RESTORING, format!("restoring from a backup of {:?}: {how}", recovery.from))
+}
+
+/// Deletes the database's Jobs once its status is written.
+fn delete_jobs(pass: &mut DumpPass<'_>) {
+    pass.after.extend(pass.method.jobs.clear(&pass.source.metadata, &[]));
 }
 
 /// Whether the spec or the server has changed since a Job was created. A new server may have a missing extension.
@@ -208,8 +194,8 @@ fn is_outdated(pass: &Pass<'_>, job: &ObservedJob<'_>, order: &Order) -> bool {
 }
 
 /// Whether a failed Job should make way for the next. Until the status shows the failure, the Job has the only copy.
-fn is_retry_due(job: &ObservedJob<'_>, status: &PostgresStatus) -> bool {
-    let ready = condition::find(&status.addon.conditions, READY);
+fn is_retry_due(pass: &DumpPass<'_>, job: &ObservedJob<'_>) -> bool {
+    let ready = pass.old_condition(READY);
     let is_shown = ready.is_some_and(|ready| [RESTORE_FAILED, MISSING].contains(&ready.reason.as_str()));
     is_shown && job.age() > RETRY_INTERVAL && job.failed_for() > RETRY_DELAY
 }
@@ -226,16 +212,14 @@ fn shortfall(report: &Report, order: &Order) -> Option<String> {
 }
 
 /// The message of the condition `Restored`: where the data came from, and how it differs from the original.
-fn restored_message(Report { name, proof, warning, instant, .. }: Report, from: &str, order: &Order) -> String {
+fn restored_message(Report { name, proof, warning, instant, .. }: &Report, from: &str, order: &Order) -> String {
     let origin = match instant {
         Some(instant) => format!("the write-ahead log of {from:?} at {instant}"),
         None if order.scrub.is_some() => format!("the backup {name} of {from:?}, scrubbed"),
         None => format!("the backup {name} of {from:?}"),
     };
-    let message = format!("restored from {origin}: {}", proof.contents());
     match warning {
-        Some(nothing_restored) if name.is_empty() => nothing_restored,
-        Some(warning) => format!("{message}{}{warning}", dump::WARNING),
-        None => message,
+        Some(nothing_restored) if name.is_empty() => nothing_restored.clone(),
+        _ => restore::describe(&origin, &proof.contents(), warning.as_deref()),
     }
 }

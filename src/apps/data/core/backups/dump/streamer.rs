@@ -4,7 +4,7 @@
 //!
 //! The Deployment's name has a hash of its pod and its credentials, so it is replaced and never updated.
 
-use bko_apps_core::api::{Postgres, PostgresStatus};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::priority::Rank;
 use bko_base::json;
 use bko_workload::{job, owner, parts};
@@ -70,7 +70,7 @@ impl Streamers {
 /// Creates or replaces a database's streamer. The error says why the log is not being stored.
 pub(super) fn keep(
     pass: &mut Pass<'_>,
-    database: (&Postgres, &PostgresStatus),
+    source: &BackupSource,
     jobs: &Jobs,
     is_up: bool,
 ) -> Result<(), Failure> {
@@ -83,7 +83,7 @@ pub(super) fn keep(
     let files = parts::string_map(&[(LOG_URL, &url), (KEY, &dump::secret(&jobs.key, pass.namespace, seed))]);
     let log = Some(LogOrder { ready_port: Some(READY_PORT), ..LogOrder::default() });
     let order = Order { log, ..Order::default() };
-    let mut task = Task::new(pass, database, (String::new(), task::STREAM), pass.name, order)?;
+    let mut task = Task::new(pass, source, (String::new(), task::STREAM), pass.name, order)?;
     (task.disk_gibibytes, task.order.disk_bytes) = (DISK_GIBIBYTES, None);
 
     let template = pod::template(&metadata(pass, ""), pod_spec(pass, &task));

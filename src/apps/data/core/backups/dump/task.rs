@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{Postgres, PostgresStatus};
+use bko_apps_core::backup_source::{BackupSource, Database};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::quantity::Quantity;
@@ -82,53 +82,45 @@ pub(super) struct Task<'a> {
 }
 
 impl<'a> Task<'a> {
-    /// A task that works on the backups of the database named `source`. It completes `order` with where they lie.
+    /// A task of the database `source` that works on the backups of the one named `from`. It completes `order` with
+    /// where they lie.
     pub(super) fn new(
         pass: &Pass<'a>,
-        (database, status): (&Postgres, &PostgresStatus),
+        source: &BackupSource,
         (name, steps): (String, Steps),
-        source: &str,
+        from: &str,
         order: Order,
     ) -> Result<Self, Failure> {
-        let seed = seed::find(&pass.project.secrets)?;
-        let is_external = status.provider.as_deref() == Some("external");
-        let newest = || newest_version(pass.config);
-        let major = if is_external { database.spec.version.as_ref().or_else(newest) } else { status.version.as_ref() };
-        let (is_mariadb, addons) = (pass.kind == AddonKind::MariaDb, &pass.config.addons);
-        let (images, server) = if is_mariadb { (&addons.mariadb, "MariaDB") } else { (&addons.postgres, "PostgreSQL") };
-        let no_image = || Failure::other(format!("the installation has no image of this version of {server}"));
-        let image = major.and_then(|major| images.get(major)).ok_or_else(no_image)?;
+        let (seed, database) = (seed::find(&pass.project.secrets)?, source.database());
+        let engine = pass.kind.engine().ok_or_else(|| Failure::other(format!("a {} has no dumps", pass.kind)))?;
+        let is_postgres = pass.kind == AddonKind::Postgres;
+        let major = database.version.as_ref().or_else(|| newest_version(pass.config).filter(|_| database.is_external()));
+        let no_image = || Failure::other(format!("the installation has no image of this version of {}", engine.name));
+        let image = major.and_then(|major| (engine.images)(&pass.config.addons).get(major)).ok_or_else(no_image)?;
         let scratch_image =
-            major.filter(|_| !is_mariadb).and_then(|major| scratch_image(pass.config, major)).unwrap_or(image);
+            major.filter(|_| is_postgres).and_then(|major| scratch_image(pass.config, major)).unwrap_or(image);
 
-        let disk_gibibytes = disk_gibibytes(database);
+        let (disk_gibibytes, order) = (disk_gibibytes(database), order.with_kind(pass.kind));
         let order = Order {
             disk_bytes: u64::try_from(disk_gibibytes << 30).ok(),
             place: pass.config.backup.clone(),
-            folder: dump::folder_of(pass.kind, pass.namespace, seed, source),
-            log: order.log.map(|log| LogOrder { folder: dump::log::folder(pass.namespace, seed, source), ..log }),
-            reader: (!is_mariadb && status.provider.as_deref() == Some("builtin")).then(|| READER.into()),
-            is_mariadb,
+            folder: dump::folder_of(pass.kind, pass.namespace, seed, from),
+            log: order.log.map(|log| LogOrder { folder: dump::log::folder(pass.namespace, seed, from), ..log }),
+            reader: (is_postgres && database.is_builtin()).then(|| READER.into()),
             ..order
         };
-        let access = external::access(pass, &database.spec).map_err(Failure::other)?;
+        let access = external::access(pass, database.url_secret.as_deref()).map_err(Failure::other)?;
         let mut files = BTreeMap::from([(CA.to_owned(), access.ca)]);
         files.extend(access.url.map(|url| (URL.to_owned(), url)));
         Ok(Self { name, steps, order, image, scratch_image, disk_gibibytes, files })
     }
 }
 
-/// The Job's instructions for a new dump or base backup. With an invalid retention, no old backup is deleted.
-pub(super) fn backup_order(database: &Postgres, name: &str) -> Order {
-    let retention_hours = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default()).ok();
-    Order { name: Some(name.into()), retention_hours, ..Order::default() }
-}
-
 /// How much of a node's disk a dump of this database may take.
-pub(super) fn disk_gibibytes(database: &Postgres) -> u128 {
-    let storage = database.spec.storage.as_deref().and_then(Quantity::parse).map_or(0, Quantity::units);
+pub(super) fn disk_gibibytes(database: &Database) -> u128 {
+    let storage = database.storage.as_deref().and_then(Quantity::parse).map_or(0, Quantity::units);
     // A mistake in this field must not stop all backups.
-    let asked = database.spec.backups.as_ref().and_then(|backups| schedule::disk_gibibytes(backups).ok().flatten());
+    let asked = schedule::disk_gibibytes(database.disk_space.as_deref()).ok().flatten();
     asked.unwrap_or((2 * (storage >> 30)).max(20))
 }
 

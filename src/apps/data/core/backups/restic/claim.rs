@@ -2,6 +2,8 @@
 //!
 //! In: a pod's spec, and what was observed of the project. Out: the spec with its mount, node and user. IO: none.
 
+use bko_apps_core::api::AccessMode;
+use bko_apps_core::backup_source::{BackupSource, Details};
 use bko_apps_core::render::as_owner_of;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{claim_volume, mount};
@@ -12,7 +14,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::last_user::LastUser;
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::site::Site;
 use super::snapshot;
 use crate::job_failure::Failure;
@@ -34,13 +36,13 @@ pub(super) enum Access<'a> {
 }
 
 /// Mounts the claim in the pod's main container. The pod of a volume runs as the user who owns the files.
-pub(super) fn attach(pod: &mut PodSpec, pass: &BackupPass<'_>, site: &Site, access: Access<'_>) -> Result<(), Failure> {
-    let claim = pass.observed.claim.as_ref().ok_or_else(|| Failure::other("the volume claim no longer exists"))?;
-    let release = site.release(pass.observed.app.as_ref()).filter(|_| pass.source.kind == Kind::Volume);
+pub(super) fn attach(pod: &mut PodSpec, pass: &ResticPass<'_>, site: &Site, access: Access<'_>) -> Result<(), Failure> {
+    let claim = pass.method.observed.claim.as_ref().ok_or_else(|| Failure::other("the volume claim no longer exists"))?;
+    let release = site.release(pass.method.observed.app.as_ref()).filter(|_| pass.method.kind == Kind::Volume);
     let volume = if let Access::ReadSnapshot(job) = access {
         snapshot::volume(VOLUME, claim, job)
     } else {
-        let node = site.node_of(claim.metadata.name()).filter(|_| !pass.source.is_shared);
+        let node = site.node_of(claim.metadata.name()).filter(|_| !is_shared(pass.source));
         pod.affinity = affinity(node, release.map_or(&[][..], |release| &release.app_image().architectures));
         claim_volume(VOLUME, claim.metadata.name())
     };
@@ -54,12 +56,17 @@ pub(super) fn attach(pod: &mut PodSpec, pass: &BackupPass<'_>, site: &Site, acce
         security.fs_group = Some(USER);
         security.fs_group_change_policy = Some("OnRootMismatch".into());
     }
-    let destroyed = site.last_user.filter(|_| pass.source.kind == Kind::Volume).map(LastUser::to_release);
+    let destroyed = site.last_user.filter(|_| pass.method.kind == Kind::Volume).map(LastUser::to_release);
     if let Some(release) = release.or(destroyed.as_ref()) {
         let origin = pass.source.recovery.as_ref().map(|recovery| recovery.from.as_str());
         as_owner_of(pod, release, &Vec::from_iter([pass.source.name()].into_iter().chain(origin)), writes);
     }
     Ok(())
+}
+
+/// Whether the source is a volume that several nodes can mount at once.
+fn is_shared(source: &BackupSource) -> bool {
+    matches!(&source.details, Details::Volume(volume) if volume.spec.access_mode == AccessMode::ReadWriteMany)
 }
 
 /// Requires the `node` that has the disk mounted. Without one, it prefers a node that can run the app's image, because

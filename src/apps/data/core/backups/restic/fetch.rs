@@ -5,8 +5,9 @@
 
 use bko_apps_core::api::{FETCH, annotation};
 use bko_base::printable;
+use bko_workload::fields::MetadataExt as _;
 
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::pod::Purpose;
 use super::run::{self, Task};
 use crate::dump;
@@ -19,8 +20,8 @@ const FAILED: &str = "Failed";
 const MAX_TOKEN: usize = 32;
 
 /// Answers the annotation `shpyrd.io/fetch` in the condition `Fetch`, or removes that condition if nothing is asked.
-pub(super) fn keep(pass: &mut BackupPass<'_>) {
-    let Some(request) = pass.source.annotation(annotation::FETCH) else { return pass.remove_condition(FETCH) };
+pub(super) fn keep(pass: &mut ResticPass<'_>) {
+    let Some(request) = pass.source.metadata.annotation(annotation::FETCH) else { return pass.remove_condition(FETCH) };
     let (token, backup) = request.split_once('@').map_or((request, None), |(token, name)| (token, Some(name)));
     let prefix = format!("{}: ", printable::line(token, 2 * MAX_TOKEN));
     // The token is the client's ID for its request. A failed request is final, so a retry needs a new token.
@@ -40,7 +41,7 @@ pub(super) fn keep(pass: &mut BackupPass<'_>) {
 }
 
 /// Validates a request, and advances its Jobs. Without a `backup`, they open the newest.
-fn open<'a>(pass: &mut BackupPass<'a>, token: &'a str, backup: Option<&str>) -> Result<Outcome<Report>, Failure> {
+fn open<'a>(pass: &mut ResticPass<'a>, token: &'a str, backup: Option<&str>) -> Result<Outcome<Report>, Failure> {
     let is_plain = token.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     if !is_plain || !(1..=MAX_TOKEN).contains(&token.len()) || token.starts_with('-') || token.ends_with('-') {
         return Err(Failure::other(format!(

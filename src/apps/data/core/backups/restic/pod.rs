@@ -6,6 +6,7 @@
 //! project can mount a claim, so a *client* Job runs there when needed, and reaches the backups via the trusted one.
 
 use bko_apps_core::api::{API_VERSION, label};
+use bko_apps_core::backup_source::Details;
 use bko_apps_core::private_images::add_pull_secrets;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{self, empty_dir, mount, read_only_mount, secret_volume};
@@ -15,9 +16,8 @@ use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyEgressRule, N
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 
 use super::claim::{self, Access};
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::site::Site;
-use super::source::kind_name;
 use crate::dump::job::WORK;
 use crate::job_failure::Failure;
 use crate::jobs::pod;
@@ -68,13 +68,13 @@ impl Purpose<'_> {
 
 /// Builds the trusted Job, which runs in the namespace of backups and alone has access to the backup location.
 pub(super) fn trusted_job(
-    pass: &BackupPass<'_>,
+    pass: &ResticPass<'_>,
     purpose: Purpose<'_>,
     name: &str,
     order: &Order,
 ) -> Result<Job, Failure> {
     let (config, source, resources) = (pass.config, pass.source, pod::default_resources());
-    let has_client = purpose.client_step(source.kind).is_some();
+    let has_client = purpose.client_step(pass.method.kind).is_some();
     let step = match purpose {
         Purpose::Backup => "back-up",
         Purpose::Restore if !has_client => "load",
@@ -84,15 +84,15 @@ pub(super) fn trusted_job(
     main.readiness_probe = has_client.then(|| pod::tcp_probe(PORT, 1));
 
     let mut init = vec![pod::install_agent(config, &resources)];
-    let mut volumes = volumes(name, source.kind, step);
+    let mut volumes = volumes(name, pass.method.kind, step);
     if step != "serve" {
         // This step copies restic to where the main step, which runs in the image of rclone, finds it.
         let bring = container("bring", &config.backup.restic_image, &Order::default(), &resources);
         init.push(Container { volume_mounts: Some(vec![mount("work", WORK), mount("scratch", SCRATCH)]), ..bring });
     }
-    if let Some(store) = source.store.as_ref().filter(|_| purpose == Purpose::Backup) {
-        let image = redis::image(store, config).map_err(|state| Failure::other(state.message))?;
-        let (kind, address, engine) = (order.kind, order.address.clone(), redis::engine(store).into());
+    if let (Details::Redis(store), Purpose::Backup) = (&source.details, purpose) {
+        let image = redis::image(&store.spec, config).map_err(|state| Failure::other(state.message))?;
+        let (kind, address, engine) = (order.kind, order.address.clone(), redis::engine(&store.spec).into());
         let mut take = container("take", &image, &Order { kind, address, engine, ..Order::default() }, &resources);
         // The step that connects to the project's server gets that server's password, and no key.
         for mount in take.volume_mounts.iter_mut().flatten().filter(|mount| mount.mount_path == SECRETS) {
@@ -113,7 +113,7 @@ pub(super) fn trusted_job(
 
 /// The Job in the project. With `from_snapshot`, a backup reads a snapshot of the claim that has the Job's name.
 pub(super) fn client_job(
-    pass: &BackupPass<'_>,
+    pass: &ResticPass<'_>,
     site: &Site,
     purpose: Purpose<'_>,
     (name, from_snapshot): (&str, bool),
@@ -122,10 +122,10 @@ pub(super) fn client_job(
     let source = pass.source;
     let mut metadata = metadata(pass, purpose, source.namespace(), name);
     let uid = source.metadata.uid.as_deref().unwrap_or_default();
-    let owner = bko_workload::owner::reference(API_VERSION, kind_name(source.kind), source.name(), uid);
+    let owner = bko_workload::owner::reference(API_VERSION, source.kind.name(), source.name(), uid);
     metadata.owner_references = Some(vec![OwnerReference { controller: Some(true), ..owner }]);
 
-    let mut spec = client_pod(pass, name, purpose.client_step(source.kind).unwrap_or_default(), site, order);
+    let mut spec = client_pod(pass, name, purpose.client_step(pass.method.kind).unwrap_or_default(), site, order);
     match purpose {
         Purpose::Backup if from_snapshot => claim::attach(&mut spec, pass, site, Access::ReadSnapshot(&metadata))?,
         Purpose::Backup => claim::attach(&mut spec, pass, site, Access::Read)?,
@@ -140,8 +140,8 @@ pub(super) fn client_job(
 }
 
 /// The policy that lets a client Job reach the trusted Job of the same source, and no other pod of that namespace.
-pub(super) fn client_policy(pass: &BackupPass<'_>, client: &Job) -> NetworkPolicy {
-    let tag = pass.source.tag();
+pub(super) fn client_policy(pass: &ResticPass<'_>, client: &Job) -> NetworkPolicy {
+    let tag = pass.tag();
     let labels = [(label::DATA, tag.as_str())];
     let to = Some(vec![parts::peer(Some(BACKUP_NAMESPACE), &labels)]);
     let spec = NetworkPolicySpec {
@@ -154,19 +154,19 @@ pub(super) fn client_policy(pass: &BackupPass<'_>, client: &Job) -> NetworkPolic
 }
 
 /// The pod of a client Job, without the claim.
-fn client_pod(pass: &BackupPass<'_>, name: &str, step: &str, site: &Site, order: &Order) -> PodSpec {
+fn client_pod(pass: &ResticPass<'_>, name: &str, step: &str, site: &Site, order: &Order) -> PodSpec {
     let (config, resources) = (pass.config, site.resources());
     let init = vec![pod::install_agent(config, &resources)];
     let main = vec![container(step, &config.backup.restic_image, order, &resources)];
-    let mut spec = pod::spec(config, init, main, volumes(name, pass.source.kind, step));
+    let mut spec = pod::spec(config, init, main, volumes(name, pass.method.kind, step));
     // With a group, the kubelet would change the group and the mode of files that are only read.
     spec.security_context.get_or_insert_default().fs_group = None;
     add_pull_secrets(&mut spec, config);
     spec
 }
 
-fn metadata(pass: &BackupPass<'_>, purpose: Purpose<'_>, namespace: &str, name: &str) -> ObjectMeta {
-    let tag = pass.source.tag();
+fn metadata(pass: &ResticPass<'_>, purpose: Purpose<'_>, namespace: &str, name: &str) -> ObjectMeta {
+    let tag = pass.tag();
     let labels = [(label::DATA, tag.as_str()), (PURPOSE, purpose.label()), (label::MANAGED_BY, MANAGED_BY)];
     parts::metadata(namespace, name, &labels)
 }

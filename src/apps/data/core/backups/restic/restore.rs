@@ -8,17 +8,17 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{DataRecovery, RESTORED, RESTORING, annotation};
-use bko_apps_core::data_kind::DataKind;
+use bko_apps_core::api::{Recovery, RESTORED, RESTORING, annotation};
 use bko_apps_core::facts::{VERIFIED_ORIGIN, legacy};
-use bko_base::dns;
+use bko_base::printable;
 use bko_workload::fields::MetadataExt as _;
 use jiff::SignedDuration;
 
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::pod::Purpose;
 use super::run::{self, Task};
-use crate::dump;
+use crate::backups::pass::MAX_MESSAGE_CHARS;
+use crate::backups::restore::{self, Target};
 use crate::job_failure::{Failure, Reason};
 use crate::jobs::{Outcome, Progress};
 use crate::restic::Kind;
@@ -31,28 +31,12 @@ const BACKOFF: [SignedDuration; 2] = [SignedDuration::from_secs(15), SignedDurat
 const LOOKUP_TIME: SignedDuration = SignedDuration::from_secs(10);
 const STAYS: &str = "data already exists, and was left unchanged";
 
-/// Validates `spec.recovery` of the source named `own`, and turns it into the instructions for a Job.
-fn order(recovery: &DataRecovery, own: &str) -> Result<Order, String> {
-    // `recovery.from` becomes a part of a path in the backup location.
-    if !dns::is_name(&recovery.from) {
-        return Err(format!("recovery.from: expected a name, found {:?}", recovery.from));
-    }
-    let not_after = dump::check_recovery(recovery.backup.as_deref(), recovery.target_time.as_deref())?;
-    Ok(Order { name: recovery.backup.clone(), not_after, keeps_data: recovery.from == own, ..Order::default() })
-}
-
-/// Advances the restore. Returns true if none is wanted, or it had finished before this pass.
-pub(super) fn keep(pass: &mut BackupPass<'_>) -> bool {
-    let Some(recovery) = &pass.source.recovery else {
-        pass.remove_condition(RESTORED);
-        pass.remove_condition(VERIFIED_ORIGIN);
-        return true;
-    };
-    if pass.old_condition(RESTORED).is_some_and(|reported| reported.status == "True") {
-        return true;
-    }
-    match order(recovery, pass.source.name()) {
-        Ok(order) => fill(pass, recovery, order),
+/// Advances the pending restore.
+pub(super) fn advance<'a>(pass: &mut ResticPass<'a>, recovery: &'a Recovery, target: Result<Target, String>) {
+    match target {
+        Ok(Target { name, not_after, keeps_data }) => {
+            fill(pass, recovery, Order { name, not_after, keeps_data, ..Order::default() });
+        }
         Err(why) => fail(pass, INVALID, &why),
     }
     let begun = pass
@@ -62,13 +46,12 @@ pub(super) fn keep(pass: &mut BackupPass<'_>) -> bool {
     for reported in pass.conditions.iter_mut().filter(|reported| reported.type_ == RESTORED) {
         reported.observed_generation = begun;
     }
-    false
 }
 
 /// Restores the data, provided that its new disk or bucket exists and the project can have backups.
-fn fill<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Order) {
-    let (source, claim, is_own) = (pass.source, pass.observed.claim.as_ref(), order.keeps_data);
-    let is_made = source.created_bucket().is_some() || claim.is_some();
+fn fill<'a>(pass: &mut ResticPass<'a>, recovery: &'a Recovery, order: Order) {
+    let (source, claim, is_own) = (pass.source, pass.method.observed.claim.as_ref(), order.keeps_data);
+    let is_made = pass.created_bucket().is_some() || claim.is_some();
     if !is_made || claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
         let age =
             source.metadata.creation_timestamp.as_ref().map_or(0, |time| pass.now.duration_since(time.0).as_secs());
@@ -89,12 +72,12 @@ fn fill<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Order)
 }
 
 /// Advances the current attempt, once the delay after the last failure has passed.
-fn attempt<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Order) {
-    let (source, claim, is_own) = (pass.source, pass.observed.claim.as_ref(), order.keeps_data);
+fn attempt<'a>(pass: &mut ResticPass<'a>, recovery: &'a Recovery, order: Order) {
+    let (source, claim, is_own) = (pass.source, pass.method.observed.claim.as_ref(), order.keeps_data);
     let empties = pass
         .old_condition(RESTORED)
-        .is_some_and(|reported| source.annotation(EMPTY) == Some(failure(reported).as_str()));
-    let restoring = |pass: &mut BackupPass<'_>, how: &str| {
+        .is_some_and(|reported| source.metadata.annotation(EMPTY) == Some(failure(reported).as_str()));
+    let restoring = |pass: &mut ResticPass<'_>, how: &str| {
         let what = if empties { "emptied".into() } else { format!("restored from a backup of {:?}", recovery.from) };
         pass.set_condition(RESTORED, false, RESTORING, &format!("the data is being {what}: {how}"));
     };
@@ -134,7 +117,7 @@ fn attempt<'a>(pass: &mut BackupPass<'a>, recovery: &'a DataRecovery, order: Ord
             succeed(pass, true, "started empty, because a user accepted that after the restore failed");
         }
         Ok(Outcome::Succeeded(report)) => {
-            let message = origin(&report, source.kind, &recovery.from);
+            let message = origin(&report, pass.method.kind, &recovery.from);
             succeed(pass, report.warning.is_some(), &message);
             if !report.name.is_empty() {
                 // The Job may have begun before an upgrade.
@@ -151,38 +134,36 @@ fn is_writing(progress: &Progress) -> bool {
 
 /// Reports that there is no backup to restore. That is a failure, except for a bucket that still has objects and whose
 /// `recovery.from` is its own name (`is_own`).
-fn no_backup(pass: &mut BackupPass<'_>, is_own: bool, why: &str) {
-    let has_objects = pass.source.created_bucket().is_some_and(|bucket| bucket.objects > Some(0));
+fn no_backup(pass: &mut ResticPass<'_>, is_own: bool, why: &str) {
+    let has_objects = pass.created_bucket().is_some_and(|bucket| bucket.objects > Some(0));
     if is_own && has_objects { succeed(pass, true, STAYS) } else { fail(pass, MISSING, why) }
 }
 
 /// The message that says which backup the data came from.
 fn origin(report: &Report, kind: Kind, from: &str) -> String {
-    let message = format!("restored from the backup {} of {from:?}: {}", report.name, report.contents.describe(kind));
-    match &report.warning {
-        _ if report.name.is_empty() => STAYS.into(),
-        Some(warning) => format!("{message}{}{warning}", dump::WARNING),
-        None => message,
+    if report.name.is_empty() {
+        return STAYS.into();
     }
+    let origin = format!("the backup {} of {from:?}", report.name);
+    restore::describe(&origin, &report.contents.describe(kind), report.warning.as_deref())
 }
 
-fn succeed(pass: &mut BackupPass<'_>, is_warning: bool, message: &str) {
-    pass.set_condition(RESTORED, true, RESTORED, message);
-    pass.event(is_warning, RESTORED, message);
+fn succeed(pass: &mut ResticPass<'_>, is_warning: bool, message: &str) {
+    restore::succeed(pass, is_warning, printable::line(message, MAX_MESSAGE_CHARS));
 }
 
 /// Reports a failure, with the command that accepts the data as it is.
-fn fail(pass: &mut BackupPass<'_>, reason: &str, why: &str) {
-    let (verb, name) = (DataKind::from(pass.source.kind).verb(), pass.source.name());
+fn fail(pass: &mut ResticPass<'_>, reason: &str, why: &str) {
+    let (verb, name) = (pass.source.kind.verb(), pass.source.name());
     let (again, way) = match reason {
         RESTORE_FAILED => ("; the restore will be retried", "start empty"),
         OTHER_DATA => ("", "use that disk"),
         _ => ("", "start empty"),
     };
-    let why = bko_base::printable::line(why, 800);
+    let why = printable::line(why, 800);
     let message = format!("{why}{again}; to {way}, run `bko-install app {verb} accept-empty {name}`");
     // An add-on's own plan records this Event.
-    if pass.set_condition(RESTORED, false, reason, &message) && pass.source.kind == Kind::Volume {
+    if pass.set_condition(RESTORED, false, reason, &message) && pass.method.kind == Kind::Volume {
         pass.event(true, reason, &message);
     }
 }

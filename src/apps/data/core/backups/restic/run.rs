@@ -9,6 +9,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use bko_apps_core::backup_source::Details;
 use bko_apps_core::priority::Rank;
 use bko_apps_core::project::keyed;
 use bko_workload::fields::MetadataExt as _;
@@ -17,9 +18,8 @@ use bko_workload::parts::string_map;
 use jiff::SignedDuration;
 use k8s_openapi::api::batch::v1::Job;
 
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::pod::{self, PURPOSE, Purpose};
-use super::source::Status;
 use super::{snapshot, writers};
 use crate::bucket::Key;
 use crate::job_failure::Failure;
@@ -47,9 +47,9 @@ pub(super) struct Task<'a> {
 }
 
 /// Advances a task. Its Jobs are marked as in use only while it runs, so the pass deletes those of a finished one.
-pub(super) fn advance<'a>(pass: &mut BackupPass<'a>, task: Task<'a>) -> Result<Outcome<Report>, Failure> {
+pub(super) fn advance<'a>(pass: &mut ResticPass<'a>, task: Task<'a>) -> Result<Outcome<Report>, Failure> {
     let run = Run::new(pass, task)?;
-    let observed = pass.observed;
+    let observed = pass.method.observed;
     let Some(trusted) = observed.trusted.find(&run.name, pass.now) else {
         return run.start_trusted(pass).map(Outcome::Running);
     };
@@ -73,7 +73,7 @@ pub(super) fn advance<'a>(pass: &mut BackupPass<'a>, task: Task<'a>) -> Result<O
     if run.purpose.client_step(run.order.kind).is_some() && !matches!(progress, Progress::Waiting(_)) {
         progress = run.advance_client(pass, &trusted)?;
     }
-    pass.in_use.push(trusted.job);
+    pass.method.in_use.push(trusted.job);
     Ok(Outcome::Running(progress))
 }
 
@@ -89,12 +89,12 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(pass: &BackupPass<'a>, Task { purpose, attempt, source, order }: Task<'a>) -> Result<Self, Failure> {
-        if let Some(refusal) = &pass.observed.refusal {
+    fn new(pass: &ResticPass<'a>, Task { purpose, attempt, source, order }: Task<'a>) -> Result<Self, Failure> {
+        if let Some(refusal) = &pass.method.observed.refusal {
             return Err(Failure::other(refusal));
         }
-        let (namespace, kind) = (pass.source.namespace(), pass.source.kind);
-        let seed = seed::find(&pass.observed.secrets)?;
+        let (namespace, kind) = (pass.source.namespace(), pass.method.kind);
+        let seed = seed::find(&pass.secrets)?;
         let has_client = purpose.client_step(kind).is_some();
         let (address, credentials) = if has_client { Default::default() } else { server_access(pass)? };
         let folder = restic::folder(namespace, seed, kind, source);
@@ -102,12 +102,12 @@ impl<'a> Run<'a> {
             purpose,
             name: format!("data-{}-{attempt}", &hash(pass.source.metadata.uid.as_deref().unwrap_or_default())[..10]),
             order: Order { kind, place: pass.config.backup.clone(), folder, address, ..order },
-            project_key: dump::secret(pass.key, namespace, seed),
+            project_key: dump::secret(pass.method.key, namespace, seed),
             credentials,
         })
     }
 
-    fn start_trusted(&self, pass: &mut BackupPass<'a>) -> Result<Progress, Failure> {
+    fn start_trusted(&self, pass: &mut ResticPass<'a>) -> Result<Progress, Failure> {
         if self.find_client(pass).is_some() {
             return Err(Failure::other(format!("the Job in {BACKUP_NAMESPACE} was deleted")));
         }
@@ -116,26 +116,24 @@ impl<'a> Run<'a> {
             return Ok(Progress::Waiting("waiting for the pod of an earlier attempt to stop".into()));
         }
         pass.again(slots::POLL_INTERVAL);
-        if !slots::is_free(pass.source.namespace(), &pass.observed.turns, &pass.observed.trusted.pods, pass.now) {
-            if self.purpose == Purpose::Restore {
-                pass.await_slot();
-            }
+        if !slots::is_free(pass.source.namespace(), &pass.method.observed.turns, &pass.method.observed.trusted.pods, pass.now) {
+            pass.method.plan.awaits_slot |= self.purpose == Purpose::Restore;
             return Ok(Progress::Waiting(slots::WAITING.into()));
         }
         pass.create(&self.ranked(pass, pod::trusted_job(pass, self.purpose, &self.name, &self.order)?));
         Ok(Progress::Starting)
     }
 
-    fn ranked(&self, pass: &BackupPass<'_>, job: Job) -> Job {
+    fn ranked(&self, pass: &ResticPass<'_>, job: Job) -> Job {
         let rank = if self.purpose == Purpose::Restore { Rank::Data } else { Rank::Backup };
-        preemption::ranked(job, rank.or_preview(pass.observed.is_preview), pass.config)
+        preemption::ranked(job, rank.or_preview(pass.method.observed.is_preview), pass.config)
     }
 
     /// Whether a pod of an earlier attempt may still write to the repository or to the disk.
-    fn has_earlier_pod(&self, pass: &BackupPass<'_>) -> bool {
-        let tag = pass.source.tag();
-        let disk_writers = pass.observed.project.pods.iter().filter(|_| self.purpose == Purpose::Restore);
-        pass.observed.trusted.pods.iter().chain(disk_writers).any(|pod| {
+    fn has_earlier_pod(&self, pass: &ResticPass<'_>) -> bool {
+        let tag = pass.tag();
+        let disk_writers = pass.method.observed.project.pods.iter().filter(|_| self.purpose == Purpose::Restore);
+        pass.method.observed.trusted.pods.iter().chain(disk_writers).any(|pod| {
             let is_own = pod.metadata.label(bko_apps_core::api::label::DATA) == Some(tag.as_str());
             let deleted_for = pod.metadata.deletion_timestamp.as_ref().map(|time| pass.now.duration_since(time.0));
             let is_lost = deleted_for > Some(TERMINATION_TIMEOUT);
@@ -149,13 +147,13 @@ impl<'a> Run<'a> {
         format!("{}-snapshot", self.name)
     }
 
-    fn find_client(&self, pass: &BackupPass<'a>) -> Option<ObservedJob<'a>> {
-        let project = &pass.observed.project;
+    fn find_client(&self, pass: &ResticPass<'a>) -> Option<ObservedJob<'a>> {
+        let project = &pass.method.observed.project;
         project.find(&self.name, pass.now).or_else(|| project.find(&self.snapshot_name(), pass.now))
     }
 
     /// Creates the client Job, then its network policy and its Secret, and returns its progress.
-    fn advance_client(&self, pass: &mut BackupPass<'a>, trusted: &ObservedJob<'_>) -> Result<Progress, Failure> {
+    fn advance_client(&self, pass: &mut ResticPass<'a>, trusted: &ObservedJob<'_>) -> Result<Progress, Failure> {
         let Some(client) = self.find_client(pass) else { return self.start_client(pass, trusted, true) };
         let name = client.job.metadata.name().to_owned();
         let reads_snapshot = name != self.name;
@@ -170,21 +168,21 @@ impl<'a> Run<'a> {
             writers::keep_stopped(pass)?;
         }
         let progress = client_progress(pass, &client, reads_snapshot)?;
-        if pass.config.network_policy && !pass.observed.project.policies.contains(&name) {
+        if pass.config.network_policy && !pass.method.observed.project.policies.contains(&name) {
             pass.create(&pod::client_policy(pass, client.job));
         }
-        if !pass.observed.project.secrets.contains(&name) {
+        if !pass.method.observed.project.secrets.contains(&name) {
             let password = restic::password(&self.project_key, &self.order.folder);
             let files = string_map(&[(TOKEN, &token(pass, trusted.job)), (PASSWORD, &password)]);
             pass.create(&secret(owned_by(client.job), files));
         }
-        pass.in_use.push(client.job);
+        pass.method.in_use.push(client.job);
         Ok(progress)
     }
 
     fn start_client(
         &self,
-        pass: &mut BackupPass<'a>,
+        pass: &mut ResticPass<'a>,
         trusted: &ObservedJob<'_>,
         may_snapshot: bool,
     ) -> Result<Progress, Failure> {
@@ -196,7 +194,7 @@ impl<'a> Run<'a> {
             {
                 return Ok(Progress::Waiting(awaited));
             }
-            let claim = pass.observed.claim.as_ref().filter(|_| may_snapshot && self.purpose == Purpose::Backup);
+            let claim = pass.method.observed.claim.as_ref().filter(|_| may_snapshot && self.purpose == Purpose::Backup);
             let from_snapshot = claim.and_then(|claim| snapshot::class(site, claim)).is_some();
             let name = if from_snapshot { self.snapshot_name() } else { self.name.clone() };
             // The project can read this order, so it says nothing of the backup location.
@@ -213,20 +211,20 @@ impl<'a> Run<'a> {
         Ok(Progress::Starting)
     }
 
-    fn stops_writers(&self, pass: &BackupPass<'_>) -> bool {
+    fn stops_writers(&self, pass: &ResticPass<'_>) -> bool {
         self.purpose == Purpose::Backup && writers::must_stop(pass)
     }
 }
 
 /// Whether a backup's client Job, or the snapshot that it waits for, would still see a write to the claim.
-fn is_reading_claim(pass: &mut BackupPass<'_>, client: &ObservedJob<'_>, reads_snapshot: bool) -> bool {
+fn is_reading_claim(pass: &mut ResticPass<'_>, client: &ObservedJob<'_>, reads_snapshot: bool) -> bool {
     let has_ended = job::end(client.job).is_some() || client.has_completed(pod::SAVE);
     !has_ended && (!reads_snapshot || !snapshot::is_taken(pass, client))
 }
 
 /// The progress of a task by its client Job. After the client has succeeded, the trusted Job verifies its work.
 fn client_progress(
-    pass: &mut BackupPass<'_>,
+    pass: &mut ResticPass<'_>,
     client: &ObservedJob<'_>,
     reads_snapshot: bool,
 ) -> Result<Progress, Failure> {
@@ -248,7 +246,7 @@ fn client_progress(
 }
 
 /// Why a client Job gets no pod, according to the project's Events.
-fn pod_refusal(pass: &mut BackupPass<'_>, client: &ObservedJob<'_>) -> Option<String> {
+fn pod_refusal(pass: &mut ResticPass<'_>, client: &ObservedJob<'_>) -> Option<String> {
     if client.pod.is_some() || job::end(client.job).is_some() || client.age().as_secs() <= 2 {
         return None;
     }
@@ -257,26 +255,28 @@ fn pod_refusal(pass: &mut BackupPass<'_>, client: &ObservedJob<'_>) -> Option<St
 }
 
 /// The password with which a client Job authenticates to this trusted Job, and to no other.
-fn token(pass: &BackupPass<'_>, trusted: &Job) -> String {
-    keyed(pass.key, &format!("run {}", trusted.metadata.uid.as_deref().unwrap_or_default()))
+fn token(pass: &ResticPass<'_>, trusted: &Job) -> String {
+    keyed(pass.method.key, &format!("run {}", trusted.metadata.uid.as_deref().unwrap_or_default()))
 }
 
 /// The address and the credentials of a Redis or a bucket. No address comes from a Secret, which the project can write.
-fn server_access(pass: &BackupPass<'_>) -> Result<(String, String), Failure> {
-    let secret = |name: &Option<String>| pass.observed.secrets.iter().find(|secret| secret.metadata.name == *name);
-    let access = match &pass.source.status {
-        Status::Bucket(status) => {
+fn server_access(pass: &ResticPass<'_>) -> Result<(String, String), Failure> {
+    let secret = |name: &Option<String>| pass.secrets.iter().find(|secret| secret.metadata.name == *name);
+    let access = match &pass.source.details {
+        Details::Bucket(bucket) => {
+            let status = bucket.status.clone().unwrap_or_default();
             let garage = pass.config.garage.as_ref();
             let garage = garage.ok_or_else(|| Failure::other("buckets are disabled in this installation"))?;
             let address = status.bucket.as_ref().map(|bucket| format!("{}/{bucket}", garage.endpoint));
             let key = secret(&status.addon.credentials_secret).and_then(Key::of);
             address.zip(key.map(|key| format!("{}:{}", key.access_key_id, key.secret_access_key)))
         }
-        Status::Redis(status) => {
+        Details::Redis(store) => {
+            let status = store.status.clone().unwrap_or_default();
             let password = secret(&status.addon.credentials_secret).and_then(|secret| text(secret, "password"));
-            status.addon.endpoint.clone().zip(password.map(str::to_owned))
+            status.addon.endpoint.zip(password.map(str::to_owned))
         }
-        Status::Volume(_) => None,
+        Details::Volume(_) | Details::Database(_) => None,
     };
     access.ok_or_else(|| Failure::other("the add-on is not ready, or its Secret is missing"))
 }

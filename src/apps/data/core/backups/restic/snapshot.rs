@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::site::{Site, capacity};
 use crate::jobs::pod::owned_by;
 use crate::jobs::state::ObservedJob;
@@ -52,7 +52,7 @@ pub(super) fn class(site: &Site, claim: &PersistentVolumeClaim) -> Option<String
 }
 
 /// Creates the snapshot that a Job waits for. Returns false if the Job should be replaced by one that reads the claim.
-pub(super) fn ensure(pass: &mut BackupPass<'_>, reader: &ObservedJob<'_>) -> bool {
+pub(super) fn ensure(pass: &mut ResticPass<'_>, reader: &ObservedJob<'_>) -> bool {
     if reader.has_started() {
         return true;
     }
@@ -61,7 +61,7 @@ pub(super) fn ensure(pass: &mut BackupPass<'_>, reader: &ObservedJob<'_>) -> boo
         let timeout = if snapshot["status"]["error"].is_null() { TIMEOUT } else { ERROR_TIMEOUT };
         return reader.age() < timeout;
     }
-    let Some(class) = pass.observed.claim.as_ref().and_then(|claim| class(site, claim)) else { return false };
+    let Some(class) = pass.method.observed.claim.as_ref().and_then(|claim| class(site, claim)) else { return false };
     let snapshot = serde_json::json!({
         "apiVersion": format!("{GROUP}/v1"), "kind": KIND, "metadata": owned_by(reader.job),
         "spec": {"volumeSnapshotClassName": class, "source": {"persistentVolumeClaimName": pass.source.claim()}},
@@ -71,7 +71,7 @@ pub(super) fn ensure(pass: &mut BackupPass<'_>, reader: &ObservedJob<'_>) -> boo
 }
 
 /// Whether the storage has taken the snapshot of a Job, which may be long before a disk can be made from it.
-pub(super) fn is_taken(pass: &mut BackupPass<'_>, reader: &ObservedJob<'_>) -> bool {
+pub(super) fn is_taken(pass: &mut ResticPass<'_>, reader: &ObservedJob<'_>) -> bool {
     if reader.has_started() {
         return true;
     }

@@ -8,7 +8,8 @@ use jiff::SignedDuration;
 use serde_json::json;
 
 use self::world::{PROJECT, World, order, read, report};
-use super::{LastUser, Site, is_idle, trouble};
+use super::{LastUser, Site, is_idle};
+use crate::backups::trouble;
 use crate::names::BACKUP_NAMESPACE as TRUSTED;
 use crate::restic::job::{NO_BACKUP, Order, Report};
 
@@ -321,7 +322,7 @@ fn lost_data_is_not_backed_up_by_its_schedule_or_on_request() {
     for kind in ["Volume", "Redis", "ObjectBucket"] {
         let mut world = World::new(kind, json!({"persistent": true}));
         let loss =
-            bko_apps_core::data_loss::Cause::Wiped.condition(world.source().kind.into(), "shop", "data", world.now);
+            bko_apps_core::data_loss::Cause::Wiped.condition(world.source().kind, "shop", "data", world.now);
         world.object["status"]["conditions"] = json!([loss]);
         world.wait(24 * 60);
         assert!(world.source().data.backups.is_empty(), "{kind}");

@@ -14,7 +14,7 @@ use bko_workload::fields::MetadataExt as _;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 
-use super::pass::BackupPass;
+use super::pass::ResticPass;
 use super::site::Site;
 use crate::job_failure::Failure;
 use crate::backups::history;
@@ -28,19 +28,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RUN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether the backups of this source stop its writers.
-pub(super) fn must_stop(pass: &BackupPass<'_>) -> bool {
-    let app = pass.observed.app.as_ref().filter(|_| pass.source.kind == Kind::Volume);
+pub(super) fn must_stop(pass: &ResticPass<'_>) -> bool {
+    let app = pass.method.observed.app.as_ref().filter(|_| pass.method.kind == Kind::Volume);
     has_found_database(pass)
         || app.is_some_and(|app| backup_stop::is_wanted(&app.spec, pass.source.name(), &pass.source.conditions))
 }
 
 /// Whether the first attempt of the running backup has found a database, which it could not read consistently.
-pub(super) fn has_found_database(pass: &BackupPass<'_>) -> bool {
+pub(super) fn has_found_database(pass: &ResticPass<'_>) -> bool {
     condition::is_true(&pass.source.conditions, HOLDS_DATABASE)
 }
 
 /// Makes the next attempt of the running backup stop the writers.
-pub(super) fn note_database(pass: &mut BackupPass<'_>, finding: &str) {
+pub(super) fn note_database(pass: &mut ResticPass<'_>, finding: &str) {
     let message = format!("{finding}, so the processes that write to it stop for its backup");
     pass.set_condition(HOLDS_DATABASE, true, HOLDS_DATABASE, &message);
     pass.event(false, HOLDS_DATABASE, &message);
@@ -48,9 +48,9 @@ pub(super) fn note_database(pass: &mut BackupPass<'_>, finding: &str) {
 }
 
 /// Asks for the stop. Returns what the backup waits for, or `None` once nothing writes to the volume.
-pub(super) fn stop(pass: &mut BackupPass<'_>, site: &Site) -> Result<Option<String>, Failure> {
+pub(super) fn stop(pass: &mut ResticPass<'_>, site: &Site) -> Result<Option<String>, Failure> {
     let Some(age) = age(pass) else {
-        let status = pass.observed.app.as_ref().and_then(|app| app.status.as_ref());
+        let status = pass.method.observed.app.as_ref().and_then(|app| app.status.as_ref());
         if status.is_some_and(|it| it.rolling_since.is_some() || it.phase == Some(AppPhase::Releasing)) {
             return Ok(Some("waiting for the app's release to finish".into()));
         }
@@ -73,7 +73,7 @@ pub(super) fn stop(pass: &mut BackupPass<'_>, site: &Site) -> Result<Option<Stri
 }
 
 /// Keeps the writers stopped while the files are read. It fails if the backup can no longer be consistent.
-pub(super) fn keep_stopped(pass: &mut BackupPass<'_>) -> Result<(), Failure> {
+pub(super) fn keep_stopped(pass: &mut ResticPass<'_>) -> Result<(), Failure> {
     let age =
         age(pass).ok_or_else(|| Failure::other("the volume's processes were not stopped for the whole backup"))?;
     if age > TIMEOUT {
@@ -88,40 +88,40 @@ pub(super) fn keep_stopped(pass: &mut BackupPass<'_>) -> Result<(), Failure> {
 }
 
 /// The deadline of the Job that reads the claim. It ends that Job before the stop expires, even without a controller.
-pub(super) fn deadline_seconds(pass: &BackupPass<'_>) -> i64 {
+pub(super) fn deadline_seconds(pass: &ResticPass<'_>) -> i64 {
     (TIMEOUT - age(pass).unwrap_or_default()).as_secs().max(0) + DEADLINE_MARGIN_SECONDS
 }
 
 /// Withdraws the stop, unless this pass has renewed it for a backup that still runs.
-pub(super) fn release(pass: &mut BackupPass<'_>) {
+pub(super) fn release(pass: &mut ResticPass<'_>) {
     let is_running = history::running(&pass.data.backups).is_some();
     if !is_running {
         pass.remove_condition(HOLDS_DATABASE);
     }
-    let is_needed = pass.stops_writers && is_running;
+    let is_needed = pass.method.stops_writers && is_running;
     if !is_needed && backup_stop::asked_at(&pass.conditions).is_some() {
         pass.set_condition(STOPPED_FOR_BACKUP, false, "Resumed", "no backup is reading the volume");
     }
 }
 
-fn renew(pass: &mut BackupPass<'_>) {
+fn renew(pass: &mut ResticPass<'_>) {
     let message = "the processes that write to the volume are stopped while a backup reads it";
     pass.set_condition(STOPPED_FOR_BACKUP, true, STOPPED_FOR_BACKUP, message);
-    pass.stops_writers = true;
+    pass.method.stops_writers = true;
     pass.again(POLL_INTERVAL);
 }
 
 /// How long ago an earlier pass asked for the stop.
-fn age(pass: &BackupPass<'_>) -> Option<SignedDuration> {
+fn age(pass: &ResticPass<'_>) -> Option<SignedDuration> {
     backup_stop::asked_at(&pass.source.conditions).map(|time| pass.now.duration_since(time))
 }
 
-fn writer<'a>(pass: &BackupPass<'_>, site: &'a Site) -> Option<&'a str> {
+fn writer<'a>(pass: &ResticPass<'_>, site: &'a Site) -> Option<&'a str> {
     writers(pass, site).next().map(|pod| pod.metadata.name())
 }
 
 /// The pods that can write to the volume. A pod that is terminating still can.
-fn writers<'a>(pass: &BackupPass<'_>, site: &'a Site) -> impl Iterator<Item = &'a Pod> + use<'a> {
+fn writers<'a>(pass: &ResticPass<'_>, site: &'a Site) -> impl Iterator<Item = &'a Pod> + use<'a> {
     let claim = pass.source.claim().unwrap_or_default();
     site.pods.iter().filter(move |pod| {
         let has_ended = matches!(bko_workload::pod::phase(pod), "Succeeded" | "Failed");

@@ -7,7 +7,7 @@ use super::world::{BEGIN, World, names, order, read, steps};
 use crate::dump::job::Report;
 use crate::dump::{self, SEED, SEED_SECRET};
 use crate::names::BACKUP_NAMESPACE;
-use crate::postgres::Source;
+use crate::backups::dump::Source;
 
 const SQL: &str = "TRUNCATE mail";
 

@@ -11,7 +11,8 @@ use crate::dump::job::{Order, Report};
 use crate::dump::listing::{self, Listing, Log};
 use crate::names::BACKUP_NAMESPACE;
 use crate::pass::Write;
-use crate::postgres::{Certificate, Jobs, Source, log_trouble, plan};
+use crate::backups::dump::{Jobs, Source, log_trouble};
+use crate::postgres::{Certificate, plan};
 use crate::project::{Project, text};
 
 pub(super) const BEGIN: &str = "2026-01-01T12:00:00Z";
@@ -151,7 +152,7 @@ impl World {
     }
 
     pub(super) fn trouble(&self) -> Option<String> {
-        log_trouble(&read(&self.database), self.now)
+        log_trouble(&(&read::<Postgres>(&self.database)).into(), self.now)
     }
 
     pub(super) fn stream(&mut self, is_ready: bool) {

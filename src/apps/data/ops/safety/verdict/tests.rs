@@ -1,4 +1,4 @@
-use bko_apps_core::api::{READY, Volume};
+use bko_apps_core::api::{Postgres, READY, Volume};
 use serde_json::{Value, json};
 
 use super::State::*;
@@ -19,6 +19,10 @@ fn judge(place: Option<&Place>, now: i64) -> Judge<'_> {
 fn object<T: serde::de::DeserializeOwned>(spec: &Value, status: &Value) -> T {
     let metadata = json!({"namespace": "app-shop", "name": "one", "creationTimestamp": hour(0)});
     bko_base::json::from_value(&json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
+}
+
+fn postgres(spec: &Value, status: &Value) -> BackupSource {
+    BackupSource::from(&object::<Postgres>(spec, status))
 }
 
 #[test]
@@ -79,12 +83,12 @@ fn the_log_of_a_database_is_judged_apart_from_its_dumps() {
         let status = json!({
             "provider": "builtin", "conditions": conditions, "lastGoodBackup": hour(2), "log": {"lastGoodBase": hour(2)},
         });
-        Vec::from_iter(judge(None, 3).database(&object(&json!({}), &status)).into_iter().map(|it| it.state))
+        Vec::from_iter(judge(None, 3).database(&postgres(&json!({}), &status)).into_iter().map(|it| it.state))
     };
     assert_eq!([None, Some(said(LOG, false, "NotSupported"))].map(states), [[Proved], [Proved]]);
     assert_eq!(states(Some(said(LOG, true, "Streaming"))), [Proved, Proved]);
     assert_eq!(states(Some(said(LOG, false, "Interrupted"))), [Proved, Failed]);
-    let external = object(&json!({"urlFrom": {"name": "url"}}), &json!({}));
+    let external = postgres(&json!({"urlFrom": {"name": "url"}}), &json!({}));
     assert_eq!(judge(Some(&Place::default()), 99).database(&external)[0].state, Excluded);
 }
 
@@ -97,7 +101,7 @@ fn a_proved_log_stands_in_for_the_first_dump_until_that_is_overdue() {
     ] {
         let conditions = [said(BACKUPS, true, "Scheduled"), log];
         let status = json!({"provider": "builtin", "conditions": conditions, "log": {"lastGoodBase": hour(0)}});
-        let dumps = judge(None, now).database(&object(&json!({}), &status)).remove(0);
+        let dumps = judge(None, now).database(&postgres(&json!({}), &status)).remove(0);
         assert_eq!((dumps.state, dumps.proved_at.is_some()), (want, want == Proved), "{status} at {now}");
     }
 }

@@ -1,6 +1,7 @@
 //! One piece of data with its project and the namespace of backups, in memory.
 
-use bko_apps_core::api::{ObjectBucket, Redis, Volume};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::reconcile::Settings;
 use jiff::{SignedDuration, Timestamp};
 use serde::de::DeserializeOwned;
@@ -10,7 +11,7 @@ use crate::names::BACKUP_NAMESPACE as TRUSTED;
 use crate::pass::Write;
 use crate::restic::Contents;
 use crate::restic::job::{Order, Report};
-use crate::volume_backups::{BackupSource, Observed, Side, Site, plan};
+use crate::backups::restic::{Observed, Side, Site, plan};
 
 pub(super) const PROJECT: &str = "app-shop";
 const BEGIN: &str = "2026-01-01T12:00:00Z";
@@ -72,11 +73,8 @@ impl World {
     }
 
     pub(super) fn source(&self) -> BackupSource {
-        match self.object["kind"].as_str().unwrap() {
-            "Volume" => (&read::<Volume>(&self.object)).into(),
-            "Redis" => (&read::<Redis>(&self.object)).into(),
-            _ => (&read::<ObjectBucket>(&self.object)).into(),
-        }
+        let kind = DataKind::from_name(self.object["kind"].as_str().unwrap()).unwrap();
+        BackupSource::read(kind, &self.object).unwrap()
     }
 
     pub(super) fn all(&self, kind: &str, namespace: &str) -> Vec<Value> {

@@ -4943,6 +4943,48 @@ spec:
                         type: "object"
                     type: "object"
                   type: "array"
+                sizeTrial:
+                  description: "A change to a larger size, until a node has taken the larger server."
+                  properties:
+                    hasFailed:
+                      description: "Whether no node took the new size in time."
+                      type: "boolean"
+                    last:
+                      description: "The size to which the server returns if no node takes the new one."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    new:
+                      description: "The size that is being tried."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    request:
+                      description: "The value of the annotation `shpyrd.io/size-request` that asked for it."
+                      type: "string"
+                  required:
+                    - "hasFailed"
+                    - "last"
+                    - "new"
+                  type: "object"
                 version:
                   description: "The major version of its data."
                   type: "string"
@@ -5158,6 +5200,48 @@ spec:
                         type: "object"
                     type: "object"
                   type: "array"
+                sizeTrial:
+                  description: "A change to a larger size, until a node has taken the larger server."
+                  properties:
+                    hasFailed:
+                      description: "Whether no node took the new size in time."
+                      type: "boolean"
+                    last:
+                      description: "The size to which the server returns if no node takes the new one."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    new:
+                      description: "The size that is being tried."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    request:
+                      description: "The value of the annotation `shpyrd.io/size-request` that asked for it."
+                      type: "string"
+                  required:
+                    - "hasFailed"
+                    - "last"
+                    - "new"
+                  type: "object"
               type: "object"
               default:
                 observedGeneration: -1
@@ -5396,6 +5480,48 @@ spec:
                         type: "object"
                     type: "object"
                   type: "array"
+                sizeTrial:
+                  description: "A change to a larger size, until a node has taken the larger server."
+                  properties:
+                    hasFailed:
+                      description: "Whether no node took the new size in time."
+                      type: "boolean"
+                    last:
+                      description: "The size to which the server returns if no node takes the new one."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    new:
+                      description: "The size that is being tried."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    request:
+                      description: "The value of the annotation `shpyrd.io/size-request` that asked for it."
+                      type: "string"
+                  required:
+                    - "hasFailed"
+                    - "last"
+                    - "new"
+                  type: "object"
               type: "object"
               default:
                 observedGeneration: -1
@@ -5591,6 +5717,48 @@ spec:
                         type: "object"
                     type: "object"
                   type: "array"
+                sizeTrial:
+                  description: "A change to a larger size, until a node has taken the larger server."
+                  properties:
+                    hasFailed:
+                      description: "Whether no node took the new size in time."
+                      type: "boolean"
+                    last:
+                      description: "The size to which the server returns if no node takes the new one."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    new:
+                      description: "The size that is being tried."
+                      properties:
+                        limits:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it may use. Default: the default size."
+                          type: "object"
+                        requests:
+                          additionalProperties:
+                            x-kubernetes-int-or-string: true
+                          description: "What it reserves. Default: its limits."
+                          type: "object"
+                      type: "object"
+                    request:
+                      description: "The value of the annotation `shpyrd.io/size-request` that asked for it."
+                      type: "string"
+                  required:
+                    - "hasFailed"
+                    - "last"
+                    - "new"
+                  type: "object"
                 version:
                   description: "The release series of its data."
                   type: "string"

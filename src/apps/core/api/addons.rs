@@ -291,4 +291,22 @@ pub struct AddonStatus {
     /// What each of its servers takes of the project's quota.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub servers: Vec<Resources>,
+    /// A change to a larger size, until a node has taken the larger server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size_trial: Option<SizeTrial>,
+}
+
+/// A change of a server to a larger size.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SizeTrial {
+    /// The size to which the server returns if no node takes the new one.
+    pub last: Resources,
+    /// The size that is being tried.
+    pub new: Resources,
+    /// Whether no node took the new size in time.
+    pub has_failed: bool,
+    /// The value of the annotation `shpyrd.io/size-request` that asked for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
 }

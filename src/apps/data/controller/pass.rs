@@ -71,8 +71,8 @@ async fn reconcile<K: Addon>(context: &Context, queue: &Queue, key: &Key) -> Res
     // A preview's servers displace nothing, and may wait for a node.
     if !project.is_preview && resize::needs_capacity(&plan, addon.clone().common()) {
         let own = Replaced { namespace: key.namespace.clone(), label: K::KIND.label(), values: vec![key.name.clone()] };
-        if let Some(capacity) = crate::capacity::read(&context.requests, &own).await? {
-            resize::add_capacity(&mut project, capacity);
+        project.capacity = crate::capacity::read(&context.requests, &own).await?;
+        if project.capacity.is_some() {
             plan = addon.plan(context, &project).await?;
         }
     }

@@ -1,6 +1,7 @@
 //! What a pass has observed of the project of an add-on.
 
 use bko_apps_core::api::{App, Binding, Release, ReleasePhase};
+use bko_apps_core::fit::Capacity;
 use bko_base::object::Live;
 use k8s_openapi::api::core::v1::{Event, Pod, Secret};
 use serde_json::Value;
@@ -36,6 +37,8 @@ pub struct Project {
     pub pods: Vec<Pod>,
     /// Its warnings. Read only while a server of the add-on is not ready.
     pub warnings: Vec<Event>,
+    /// What is free on the nodes without the add-on's own pods. Read only for a size that grows.
+    pub capacity: Option<Capacity>,
     /// 48 random hexadecimal digits, for an add-on that has no password yet.
     pub new_password: String,
 }

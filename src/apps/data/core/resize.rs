@@ -4,56 +4,32 @@
 //!
 //! The capacity is costly to read. So a pass is first planned without it, and again with it if [`needs_capacity`].
 
-use bko_apps_core::api::{AddonStatus, Resources};
+use bko_apps_core::api::{AddonStatus, Resources, SizeTrial};
 use bko_apps_core::config::Config;
-use bko_apps_core::fit::{self, Capacity, DOES_NOT_FIT};
+use bko_apps_core::fit::{self, DOES_NOT_FIT};
 use bko_apps_core::quantity::Amounts;
-use bko_base::object::Live;
 use bko_base::{condition, json};
 use bko_workload::fields::{node_name, pod_condition};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::{Deserialize, Serialize};
 
 use crate::pass::{Pass, Plan, State, WHILE_UNWATCHED, Write};
-use crate::project::Project;
 use crate::size::{self, Wanted};
 
 /// The condition of an add-on that runs with another size than its spec names.
 pub const SIZE_REFUSED: &str = "SizeRefused";
-/// The condition whose message is a [`Trial`], until a node has taken the larger server.
-const TRIAL: &str = "SizeTrial";
+/// The condition in whose message releases up to 0.3.0 stored a [`SizeTrial`] as JSON.
+const OLD_TRIAL: &str = "SizeTrial";
 /// The annotation that gets a new text whenever somebody asks for a size, so that a failed one is tried again.
 pub const REQUEST: &str = "shpyrd.io/size-request";
-/// The kind under which the capacity is among a project's objects. The released `Project` can get no new field.
-const CAPACITY: &str = "Capacity";
 /// How long a larger server may wait for a node, which an autoscaler may be adding.
 const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-#[derive(Deserialize, Serialize)]
-struct ObservedCapacity {
-    kind: String,
-    capacity: Capacity,
-}
-
-/// A change to a larger size.
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Trial {
-    format: u32,
-    last: Resources,
-    new: Resources,
-    has_failed: bool,
-    /// The annotation [`REQUEST`] for which it is made.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    request: Option<String>,
-}
-
-impl Trial {
-    fn of(status: &AddonStatus) -> Option<Self> {
-        json::from_slice(condition::find(&status.conditions, TRIAL)?.message.as_bytes()).ok()
-    }
+/// The size that is being tried, or has failed.
+fn trial(status: &AddonStatus) -> Option<SizeTrial> {
+    let stored_as_text = || json::from_slice(condition::find(&status.conditions, OLD_TRIAL)?.message.as_bytes()).ok();
+    status.size_trial.clone().or_else(stored_as_text)
 }
 
 fn request(metadata: &ObjectMeta) -> Option<String> {
@@ -62,7 +38,7 @@ fn request(metadata: &ObjectMeta) -> Option<String> {
 
 /// Whether a failed size was asked for again, and the status does not show that yet.
 pub fn is_retry_unseen(metadata: &ObjectMeta, status: &AddonStatus) -> bool {
-    Trial::of(status).is_some_and(|trial| trial.has_failed && trial.request != request(metadata))
+    trial(status).is_some_and(|trial| trial.has_failed && trial.request != request(metadata))
 }
 
 /// The resources of a server of this size, if the installation has the size.
@@ -83,14 +59,8 @@ pub fn needs_capacity(plan: &Plan, old: &AddonStatus) -> bool {
     })
 }
 
-/// Adds to a project what is free without the add-on's own pods.
-pub fn add_capacity(project: &mut Project, capacity: Capacity) {
-    project.objects.push(json::to_value(&ObservedCapacity { kind: CAPACITY.into(), capacity }));
-}
-
 fn refusal(pass: &Pass<'_>, new: &Resources, count: usize) -> Option<String> {
-    let observed = pass.project.objects.iter().find(|object| Live(object).kind() == Some(CAPACITY))?;
-    let mut capacity = json::from_value::<ObservedCapacity>(observed).ok()?.capacity;
+    let mut capacity = pass.project.capacity.clone()?;
     capacity.place(&format!("{} {}", pass.kind, pass.name), new, count).err()
 }
 
@@ -102,7 +72,7 @@ pub(crate) fn choose(
     status: &mut AddonStatus,
 ) -> Result<Wanted, State> {
     let new = wanted.resources();
-    let (stored, request) = (Trial::of(status), request(pass.metadata));
+    let (stored, request) = (trial(status), request(pass.metadata));
     let last = stored.as_ref().map(|trial| &trial.last).or(status.servers.first()).cloned();
     let stored = stored.filter(|trial| trial.new == new && trial.request == request);
     let has_failed = stored.is_some_and(|trial| trial.has_failed || is_stuck(pass, &new));
@@ -110,9 +80,9 @@ pub(crate) fn choose(
     let refusal = has_failed.then(timeout).or_else(|| refusal(pass, &new, count));
 
     let is_tried = has_failed || (refusal.is_none() && !is_scheduled(pass, &new, count));
-    let trial = last.clone().filter(|last| is_tried && fit::grows(last, &new));
-    let trial = trial.map(|last| Trial { format: 1, last, new: new.clone(), has_failed, request });
-    set_condition(pass, status, (TRIAL, TRIAL), trial.map(|trial| json::to_value(&trial).to_string()));
+    let smaller = last.clone().filter(|last| is_tried && fit::grows(last, &new));
+    status.size_trial = smaller.map(|last| SizeTrial { last, new: new.clone(), has_failed, request });
+    status.conditions.retain(|condition| condition.type_ != OLD_TRIAL);
     let (message, chosen) = match (refusal, last.filter(|last| *last != new)) {
         (None, _) => (None, Ok(wanted)),
         (Some(why), None) => {
@@ -127,18 +97,13 @@ pub(crate) fn choose(
             (Some(format!("{why}; the server keeps its previous size{retry}")), Ok(wanted))
         }
     };
-    set_condition(pass, status, (SIZE_REFUSED, DOES_NOT_FIT), message);
-    chosen
-}
-
-/// Sets a condition, or without a message removes it.
-fn set_condition(pass: &Pass<'_>, status: &mut AddonStatus, (type_, reason): (&str, &str), message: Option<String>) {
-    match message {
-        Some(text) => {
-            condition::set(&mut status.conditions, condition::new(type_, true, reason, &text, None, pass.now))
-        }
-        None => status.conditions.retain(|condition| condition.type_ != type_),
+    if let Some(message) = message {
+        let refused = condition::new(SIZE_REFUSED, true, DOES_NOT_FIT, &message, None, pass.now);
+        condition::set(&mut status.conditions, refused);
+    } else {
+        status.conditions.retain(|condition| condition.type_ != SIZE_REFUSED);
     }
+    chosen
 }
 
 fn amounts(resources: &Resources, list: &str) -> Amounts {

@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 use super::world::{World, read};
 
 fn leave_one_gibibyte(world: &mut World) {
-    let capacity = json!({"free": {"one": {"millicores": 2000, "bytes": 1 << 30}}});
-    world.put(json!({"kind": "Capacity", "metadata": {"name": "", "namespace": "app-shop"}, "capacity": capacity}));
+    world.capacity = Some(read(&json!({"free": {"one": {"millicores": 2000, "bytes": 1 << 30}}})));
 }
 
 #[test]
@@ -55,4 +54,18 @@ fn an_unschedulable_server_returns_to_its_last_size_and_stays_there() {
     assert_ne!(world.server(), before);
     assert!(!is_unseen(&world));
     assert!(world.condition("SizeRefused").is_null());
+}
+
+#[test]
+fn a_failed_size_that_an_earlier_release_stored_in_a_condition_is_not_tried_again() {
+    let mut world = World::running(json!({}), false);
+    let (before, last) = (world.server(), world.database["status"]["servers"][0].clone());
+    let new = crate::resize::resources(Some(&"dedicated-m".into()), &world.config);
+    let stored = json!({"format": 1, "last": last, "new": new, "hasFailed": true}).to_string();
+    let condition = bko_base::condition::new("SizeTrial", true, "SizeTrial", &stored, None, world.now);
+    world.database["status"]["conditions"].as_array_mut().unwrap().push(json!(condition));
+    world.database["spec"]["size"] = json!("dedicated-m");
+    assert_eq!(world.server(), before);
+    assert_eq!(world.database["status"]["sizeTrial"], json!({"last": last, "new": new, "hasFailed": true}));
+    assert!(world.condition("SizeTrial").is_null());
 }

@@ -2,6 +2,7 @@
 
 use bko_apps_core::api::Postgres;
 use bko_apps_core::config::{Config, Place};
+use bko_apps_core::fit::Capacity;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use serde::de::DeserializeOwned;
@@ -29,6 +30,7 @@ pub(super) struct World {
     pub(super) now: Timestamp,
     pub(super) is_preview: bool,
     pub(super) has_cnpg: bool,
+    pub(super) capacity: Option<Capacity>,
     pub(super) source: Option<Result<Source, String>>,
 }
 
@@ -44,6 +46,7 @@ impl World {
             now: BEGIN.parse().unwrap(),
             is_preview: false,
             has_cnpg: false,
+            capacity: None,
             source: None,
         }
     }
@@ -80,6 +83,7 @@ impl World {
         Project {
             is_preview: self.is_preview,
             has_cnpg: self.has_cnpg,
+            capacity: self.capacity.clone(),
             secrets: self.all("Secret", "app-shop"),
             objects: self.objects.iter().filter(|it| it["metadata"]["namespace"] == "app-shop").cloned().collect(),
             pods: self.all("Pod", "app-shop"),

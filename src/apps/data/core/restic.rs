@@ -21,8 +21,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::dump::{PROVED, UNPROVED, key_id, later_format};
 
-/// The latest version of an [`About`], and of what its snapshot holds. Version 2 has [`SqliteCopies`], or lies in a
-/// later repository than the first. Other backups have version 1, so that earlier releases can restore them.
+/// The version of a new [`About`], and of what its snapshot holds. Version 1 is read in the same way: it never has
+/// [`SqliteCopies`], and always lies in the first repository.
 pub const FORMAT: u32 = 2;
 /// How the file of a backup ends.
 pub const SUFFIX: &str = ".password.age";

@@ -74,8 +74,7 @@ fn snapshot(rclone: &Rclone<'_>, place: &Place, staging: &str) -> anyhow::Result
     job.require_ownership()?;
     let (repository, proved) = (rclone.repository.clone(), unproved.is_none());
     let retention_hours = job.order.retention_hours;
-    let format = if saved.sqlite.is_none() && repository == job.first_repository()? { 1 } else { FORMAT };
-    Ok((About { format, repository, saved, proved, added, recipients: Vec::new(), retention_hours }, unproved))
+    Ok((About { format: FORMAT, repository, saved, proved, added, recipients: Vec::new(), retention_hours }, unproved))
 }
 
 /// Makes the repository if there is none.

@@ -51,6 +51,8 @@ pub struct Endpoint {
 pub struct Engine {
     /// The product's name.
     pub name: &'static str,
+    /// The scheme of its connection URLs.
+    pub scheme: &'static str,
     /// The installation's images by version.
     pub images: fn(&Addons) -> &Images,
     /// What follows a database's name in the folder of its dumps. No add-on has a dot in its name.
@@ -84,6 +86,8 @@ pub(crate) struct AddonRow {
     pub(crate) endpoint: Option<Endpoint>,
     /// The server of an SQL database. `None` for any other kind.
     pub(crate) engine: Option<Engine>,
+    /// Whether a rehearsal replaces the add-on by a temporary server.
+    pub(crate) is_rehearsed: bool,
     /// The fields of the spec that are `true` when a deploy creates the add-on.
     pub(crate) switched_on: &'static [&'static str],
     /// The default first word of a binding's variables.
@@ -113,7 +117,8 @@ const POSTGRES: AddonRow = AddonRow {
     status: "postgres/status",
     label: label::POSTGRES,
     endpoint: Some(Endpoint { port: 5432, url_key: "uri" }),
-    engine: Some(Engine { name: "PostgreSQL", images: |addons| &addons.postgres, folder_suffix: "" }),
+    engine: Some(Engine { name: "PostgreSQL", scheme: "postgresql", images: |addons| &addons.postgres, folder_suffix: "" }),
+    is_rehearsed: true,
     switched_on: &[],
     prefix: "DATABASE",
     variables: &[
@@ -138,7 +143,8 @@ const MARIADB: AddonRow = AddonRow {
     status: "mariadbs/status",
     label: label::MARIADB,
     endpoint: Some(Endpoint { port: 3306, url_key: "uri" }),
-    engine: Some(Engine { name: "MariaDB", images: |addons| &addons.mariadb, folder_suffix: ".mariadb" }),
+    engine: Some(Engine { name: "MariaDB", scheme: "mysql", images: |addons| &addons.mariadb, folder_suffix: ".mariadb" }),
+    is_rehearsed: false,
     ..POSTGRES
 };
 
@@ -155,6 +161,7 @@ const REDIS: AddonRow = AddonRow {
     label: label::REDIS,
     endpoint: Some(Endpoint { port: 6379, url_key: "url" }),
     engine: None,
+    is_rehearsed: true,
     // The app may use the store as a queue.
     switched_on: &["persistent"],
     prefix: "REDIS",
@@ -174,6 +181,7 @@ const BUCKET: AddonRow = AddonRow {
     label: label::BUCKET,
     endpoint: None,
     engine: None,
+    is_rehearsed: true,
     switched_on: &[],
     prefix: "BUCKET",
     variables: &[
@@ -246,6 +254,11 @@ impl AddonKind {
     /// The server of an SQL database, or `None` for any other kind.
     pub const fn engine(self) -> Option<Engine> {
         self.row().engine
+    }
+
+    /// Whether a rehearsal replaces an add-on of this kind by a temporary server.
+    pub const fn is_rehearsed(self) -> bool {
+        self.row().is_rehearsed
     }
 }
 

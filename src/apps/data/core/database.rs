@@ -79,9 +79,10 @@ pub(crate) struct Credentials {
 impl Credentials {
     /// The credentials of a server in the project. The URL names no `sslmode`, since drivers disagree on whether
     /// `require` checks the certificate.
-    pub(crate) fn of_own_server(pass: &Pass<'_>, scheme: &str, service: &str, port: u16) -> Result<Self, State> {
+    pub(crate) fn of_own_server(pass: &Pass<'_>, service: &str, port: u16) -> Result<Self, State> {
         let password = server::kept_password(pass, &names::database_secret(pass.kind, pass.name))?.to_owned();
         let host = names::host(service, pass.namespace);
+        let scheme = pass.kind.engine().map_or("", |engine| engine.scheme);
         let uri = format!("{scheme}://{OWNER}:{password}@{host}:{port}/{OWNER}");
         Ok(Self { username: OWNER.into(), password, host, port, dbname: OWNER.into(), uri })
     }

@@ -122,7 +122,7 @@ fn serve(pass: &mut Pass<'_>, spec: &MariaDbSpec, status: &mut MariaDbStatus, ma
     let wanted = resize::choose(pass, wanted, 1, &mut status.addon)?;
     let (service, secret) = (KIND.server(pass.name), names::database_secret(KIND, pass.name));
     database::reserve(pass, &mut status.addon, &service, vec![wanted.resources()])?;
-    let credentials = Credentials::of_own_server(pass, "mysql", &service, PORT)?;
+    let credentials = Credentials::of_own_server(pass, &service, PORT)?;
     credentials.keep(pass, &mut status.addon, None)?;
     if may_sleep && let Some(asleep) = sleep::keep(pass, &status.addon) {
         return Ok(asleep);

@@ -97,7 +97,7 @@ fn serve(
     }
     let credentials = match provider {
         Provider::External => external::credentials(pass, &database.spec)?,
-        _ => Credentials::of_own_server(pass, "postgresql", &service, PORT)?,
+        _ => Credentials::of_own_server(pass, &service, PORT)?,
     };
     credentials.keep(pass, &mut status.addon, (provider == Provider::Cnpg).then_some(cnpg::RELOAD))?;
     let Some(wanted) = wanted else { return Ok(external::state()) };

@@ -90,10 +90,8 @@ pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(Stri
                 all.extend(copy.map(|copy| (what, SocketAddr::new(copy.ip, WITNESS_PORT))));
                 address(named(planner.namespace(), &names::postgres_service(name)), port(kind))
             }
-            AddonKind::MariaDb | AddonKind::Redis => {
-                address(named(planner.namespace(), &kind.server(name)), port(kind))
-            }
             AddonKind::ObjectBucket => address(named(NAMESPACE, "garage"), 3900),
+            _ => address(named(planner.namespace(), &kind.server(name)), port(kind)),
         };
         all.extend(real.map(|real| (format!("the real {} {name}", DataKind::from(kind).row().noun), real)));
     }

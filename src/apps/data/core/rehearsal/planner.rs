@@ -201,7 +201,7 @@ impl<'a> Planner<'a> {
 
     /// The add-ons that a scratch server replaces.
     pub(super) fn addons(&self) -> Vec<(AddonKind, &'a str)> {
-        self.bound_addons().into_iter().filter(|(kind, _)| *kind != AddonKind::MariaDb).collect()
+        self.bound_addons().into_iter().filter(|(kind, _)| kind.is_rehearsed()).collect()
     }
 
     /// The add-ons that either release is bound to.

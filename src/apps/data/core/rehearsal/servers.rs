@@ -87,11 +87,10 @@ impl Server<'_> {
 
 fn url(planner: &Planner<'_>, kind: AddonKind, ip: IpAddr) -> String {
     let (password, address) = (planner.password(), SocketAddr::new(ip, port(kind)));
-    match kind {
-        AddonKind::Postgres => format!("postgresql://{OWNER}:{password}@{address}/{OWNER}"),
-        AddonKind::MariaDb => format!("mysql://{OWNER}:{password}@{address}/{OWNER}"),
-        AddonKind::Redis => format!("redis://default:{password}@{address}"),
-        AddonKind::ObjectBucket => format!("http://{address}"),
+    match kind.engine() {
+        Some(engine) => format!("{}://{OWNER}:{password}@{address}/{OWNER}", engine.scheme),
+        None if kind == AddonKind::Redis => format!("redis://default:{password}@{address}"),
+        None => format!("http://{address}"),
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use bko_apps_core::api::{DatabaseFindings, Rehearsal, RehearsalPhase, RehearsalReport, ReleaseSpec};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::render::rehearsal::left_out;
 
 use super::{format_count, line};
@@ -14,10 +15,10 @@ use super::{format_count, line};
 const MAX_TABLES: usize = 5;
 
 /// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim, but what it lacks of a stack,
-/// or a MariaDB, may explain its failure.
+/// or an add-on, may explain its failure.
 pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<String> {
     let mut gaps = of_stack(&rehearsal.spec.candidate);
-    gaps.extend(of_mariadb(&rehearsal.spec.candidate));
+    gaps.extend(of_addons(&rehearsal.spec.candidate));
     if !matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
         return if rehearsal.phase() == RehearsalPhase::Failed { gaps } else { Vec::new() };
     }
@@ -65,12 +66,14 @@ fn of_stack(release: &ReleaseSpec) -> Vec<String> {
     gaps.iter().map(|gap| line(gap)).collect()
 }
 
-/// The MariaDB databases of a release, for which a rehearsal has no servers.
-fn of_mariadb(release: &ReleaseSpec) -> Vec<String> {
-    let bindings = release.bindings.iter().filter(|binding| binding.addon_kind() == Some(AddonKind::MariaDb));
-    let names = BTreeSet::from_iter(bindings.map(|binding| binding.name.as_str()));
-    let gap = |name: &str| format!("The MariaDB database {name}, which was not copied. Its variables led nowhere.");
-    names.into_iter().map(|name| line(&gap(name))).collect()
+/// The add-ons of a release for which a rehearsal has no servers.
+fn of_addons(release: &ReleaseSpec) -> Vec<String> {
+    let bound = release.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, binding.name.as_str())));
+    let gap = |(kind, name): (AddonKind, &str)| {
+        let noun = DataKind::from(kind).row().noun;
+        line(&format!("The {noun} {name}, which was not copied. Its variables led nowhere."))
+    };
+    BTreeSet::from_iter(bound.filter(|(kind, _)| !kind.is_rehearsed())).into_iter().map(gap).collect()
 }
 
 /// The values of a database that the release command may have changed unnoticed.

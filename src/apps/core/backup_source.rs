@@ -224,15 +224,10 @@ impl From<&MariaDb> for BackupSource {
             log: None,
         };
         let details = Details::Database(Box::new(database));
-        let data = DataStatus {
-            last_good_backup: status.last_good_backup,
-            backups: status.backups,
-            observed_backup_request: status.observed_backup_request,
-        };
         Self {
             backups: spec.backups.as_ref().map(DataBackups::from).unwrap_or_default(),
             recovery: spec.recovery.clone(),
-            ..Self::of_addon(DataKind::MariaDb, &mariadb.metadata, status.addon, data, details)
+            ..Self::of_addon(DataKind::MariaDb, &mariadb.metadata, status.addon, status.data, details)
         }
     }
 }

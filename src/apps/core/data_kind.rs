@@ -117,7 +117,12 @@ const POSTGRES: AddonRow = AddonRow {
     status: "postgres/status",
     label: label::POSTGRES,
     endpoint: Some(Endpoint { port: 5432, url_key: "uri" }),
-    engine: Some(Engine { name: "PostgreSQL", scheme: "postgresql", images: |addons| &addons.postgres, folder_suffix: "" }),
+    engine: Some(Engine {
+        name: "PostgreSQL",
+        scheme: "postgresql",
+        images: |addons| &addons.postgres,
+        folder_suffix: "",
+    }),
     is_rehearsed: true,
     switched_on: &[],
     prefix: "DATABASE",
@@ -143,7 +148,12 @@ const MARIADB: AddonRow = AddonRow {
     status: "mariadbs/status",
     label: label::MARIADB,
     endpoint: Some(Endpoint { port: 3306, url_key: "uri" }),
-    engine: Some(Engine { name: "MariaDB", scheme: "mysql", images: |addons| &addons.mariadb, folder_suffix: ".mariadb" }),
+    engine: Some(Engine {
+        name: "MariaDB",
+        scheme: "mysql",
+        images: |addons| &addons.mariadb,
+        folder_suffix: ".mariadb",
+    }),
     is_rehearsed: false,
     ..POSTGRES
 };

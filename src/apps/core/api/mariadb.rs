@@ -1,11 +1,10 @@
 //! The add-on MariaDB.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AddonStatus, Backups, DatabaseBackup, Recovery};
+use super::{AddonStatus, Backups, DataStatus, Recovery};
 
 /// A MariaDB database.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -46,13 +45,7 @@ pub struct MariaDbStatus {
     /// The release series of its data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// When the newest verified backup was begun.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_good_backup: Option<Time>,
-    /// Its newest backups, the newest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub backups: Vec<DatabaseBackup>,
-    /// The last value of the annotation `shpyrd.io/backup-at` for which a backup was begun.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub observed_backup_request: Option<String>,
+    /// Its backups.
+    #[serde(flatten)]
+    pub data: DataStatus,
 }

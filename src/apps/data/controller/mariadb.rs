@@ -2,9 +2,9 @@
 
 use bko_apps_core::api::{AddonStatus, MariaDb};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::backups::dump::Jobs;
 use bko_apps_data_core::mariadb;
 use bko_apps_data_core::pass::Plan;
-use bko_apps_data_core::backups::dump::Jobs;
 use bko_apps_data_core::project::Project;
 
 use crate::backups;

@@ -27,7 +27,10 @@ const OF_DATA: [(&str, &str); 3] = [
 ];
 /// The name and the help of each gauge of a Postgres. They have no label for the kind.
 const OF_POSTGRES: [(&str, &str); 5] = [
-    ("bko_apps_database_backup_last_success_timestamp_seconds", "When the newest verified backup of a database started"),
+    (
+        "bko_apps_database_backup_last_success_timestamp_seconds",
+        "When the newest verified backup of a database started",
+    ),
     ("bko_apps_database_backup_failed", "Whether the last backup of a database failed"),
     ("bko_apps_database_backup_due_timestamp_seconds", "When the next successful backup of a database is due"),
     (

@@ -3,16 +3,16 @@
 use bko_apps_core::api::{AddonStatus, Postgres};
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_data_core::backups::dump::Jobs;
 use bko_apps_data_core::names;
 use bko_apps_data_core::pass::Plan;
 use bko_apps_data_core::postgres::{self, Certificate};
-use bko_apps_data_core::backups::dump::Jobs;
 use bko_apps_data_core::project::Project;
 use bko_runtime::queue::Key;
 
-use crate::{backups, copies};
 use crate::context::{Context, Stop};
 use crate::pass::Addon;
+use crate::{backups, copies};
 
 impl Addon for Postgres {
     const KIND: AddonKind = AddonKind::Postgres;

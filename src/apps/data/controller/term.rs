@@ -20,8 +20,8 @@ use kube::core::ObjectMeta;
 use tokio::sync::{Mutex, Notify};
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::metrics::Metrics;
 use crate::context::Context;
+use crate::metrics::Metrics;
 use crate::pass::{self, Addon};
 use crate::waiting::Waiting;
 use crate::{bucket_route, listing, rehearsals, volume_backups};

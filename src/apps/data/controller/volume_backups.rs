@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::api::{ObjectBucket, Redis, Volume};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_data_core::backups::restic::{self, Observed};
 use bko_apps_data_core::dump::SEED_SECRET;
 use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_apps_data_core::pass::{Plan, State, Write};
 use bko_apps_data_core::restic::Kind;
-use bko_apps_data_core::backups::restic::{self, Observed};
-use bko_apps_core::backup_source::BackupSource;
 use bko_base::names::RESTORING;
 use bko_base::object::Live;
 use bko_base::write::Write as Request;

@@ -11,9 +11,9 @@ use bko_base::object::Live;
 use bko_workload::parts::{empty_dir, secret_variable, variable};
 use jiff::Timestamp;
 
-use crate::pass::{Pass, Plan, State};
 use crate::backups::dump::{self, Jobs};
 use crate::database::{self, Credentials, DEFAULT_STORAGE, Database, OWNER};
+use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
@@ -81,8 +81,7 @@ impl Database for MariaDb {
     }
 
     fn record_backups(status: &mut MariaDbStatus, data: DataStatus, _: Option<DatabaseLog>) {
-        (status.backups, status.last_good_backup) = (data.backups, data.last_good_backup);
-        status.observed_backup_request = data.observed_backup_request;
+        status.data = data;
     }
 }
 

@@ -14,8 +14,8 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::pass::{Plan, Write};
 use crate::backups::dump::Jobs;
+use crate::pass::{Plan, Write};
 use crate::postgres::{self, Certificate};
 use crate::project::{Project, released, text};
 use crate::redis;

@@ -9,9 +9,9 @@ pub(crate) mod update_copies;
 use bko_apps_core::api::{
     AddonStatus, App, BACKUPS, DataBackups, DatabaseBackup, ObjectBucket, RESTORED, Redis, Volume, annotation,
 };
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::unfilled::{self, EMPTY, RESTORE_FAILED};
-use bko_apps_core::backup_source::BackupSource;
 use bko_base::clock::Clock;
 use bko_base::{condition, dns, json, printable};
 use kube::api::{DynamicObject, Patch, PatchParams};

@@ -5,11 +5,11 @@ mod verdict;
 use std::sync::Arc;
 
 use bko_apps_core::api::{App, MariaDb, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
 use bko_apps_data_core::location::DRILL;
-use bko_apps_core::backup_source::BackupSource;
 use bko_backup_cluster::Status;
 use jiff::Timestamp;
 use kube::api::ListParams;

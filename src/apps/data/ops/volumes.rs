@@ -5,9 +5,9 @@ pub(crate) mod shell;
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::{AppSpec, DeletionPolicy, Volume, VolumePhase, VolumeSpec, label};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{quantity, validate};
-use bko_apps_core::backup_source::BackupSource;
 use bko_base::dns;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};

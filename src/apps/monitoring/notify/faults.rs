@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use bko_apps_core::api::{
-    AddonStatus, AppStatus, Connection, READY, RehearsalPhase, Volume, VolumePhase, label,
-};
+use bko_apps_core::api::{AddonStatus, AppStatus, Connection, READY, RehearsalPhase, Volume, VolumePhase, label};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{data_loss, preview, project};
-use bko_apps_core::backup_source::BackupSource;
 use bko_apps_data_core::backups::{self, dump};
 use bko_base::{condition, elapsed};
 use jiff::Timestamp;

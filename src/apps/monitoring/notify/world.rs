@@ -3,13 +3,13 @@
 use std::sync::Mutex;
 
 use bko_apps_core::api::{self, LogDrain, MariaDb, ObjectBucket, Postgres, Redis, Volume};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{self, Report};
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::log_lines::STORE_REPORT;
-use bko_apps_core::backup_source::BackupSource;
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Source, Watch};
 use jiff::Timestamp;

@@ -49,7 +49,9 @@ impl Scratch {
         // As in a container: it is not root, and all that it has started ends with it.
         let mut command = Command::new("unshare");
         command.args(["--map-user=65534", "--map-group=65534", "--pid", "--kill-child"]).arg(executable()?);
-        command.args(["app-agent", "rehearse", rehearsal_agent::SERVE, "--report-file=report", "--scratch-dir"]).arg(&folder);
+        command
+            .args(["app-agent", "rehearse", rehearsal_agent::SERVE, "--report-file=report", "--scratch-dir"])
+            .arg(&folder);
         command.env_clear().env("PATH", &path).env(rehearsal_agent::PASSWORD, PASSWORD);
         command.env(rehearsal_agent::ORDER, json!(order).to_string()).current_dir(&folder).kill_on_drop(true);
         let mut agent = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

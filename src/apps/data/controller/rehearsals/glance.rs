@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use bko_apps_core::api::{Rehearsal, RehearsalStep, label};
-use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_apps_data_core::backups::dump::DATABASE;
+use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 

@@ -1,13 +1,13 @@
 //! Reads what the backups of one volume, key-value store or bucket depend on. IO: the API server.
 
 use bko_apps_core::api::{API_VERSION, App, label};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
+use bko_apps_data_core::backups::restic::{self, LastUser, Observed, Side, Site};
 use bko_apps_data_core::job_failure::Failure;
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_data_core::restic::Kind;
-use bko_apps_core::backup_source::BackupSource;
-use bko_apps_core::data_kind::DataKind;
-use bko_apps_data_core::backups::restic::{self, LastUser, Observed, Side, Site};
 use bko_runtime::queue::Key;
 use bko_runtime::requests::{Error, path};
 use k8s_openapi::api::batch::v1::Job;

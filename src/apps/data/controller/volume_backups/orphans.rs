@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use bko_apps_core::api::{ObjectBucket, Redis, Volume, label};
+use bko_apps_data_core::backups::restic::tag;
 use bko_apps_data_core::names::BACKUP_NAMESPACE;
 use bko_apps_data_core::restic::Kind;
-use bko_apps_data_core::backups::restic::tag;
 use bko_base::write::Write;
 use bko_runtime::queue::Key;
 use bko_runtime::requests::Error;

@@ -10,11 +10,11 @@ use bko_base::printable;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use crate::jobs::{Outcome, Progress};
 use super::pass::MAX_MESSAGE_CHARS;
 use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::job_failure::Failure;
+use crate::jobs::{Outcome, Progress};
 use crate::pass::Write;
 
 const LISTED_BASES: usize = 10;

@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_missed_start_stays_due_and_a_failure_is_tried_again_ever_later() {
-        let schedule = Schedule::of(&DataBackups { schedule: Some("0 4 * * *".into()), ..DataBackups::default() }, "").unwrap();
+        let schedule =
+            Schedule::of(&DataBackups { schedule: Some("0 4 * * *".into()), ..DataBackups::default() }, "").unwrap();
         let due = |backups: &[DatabaseBackup]| schedule.due(at("01T00:00"), backups).unwrap();
         assert_eq!(due(&[backup(PROVED, at("03T04:00"))]), at("04T04:00"));
         assert_eq!(due(&[backup(PROVED, at("09T11:00"))]), at("10T04:00"));
@@ -150,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_retention_has_a_unit_and_bounds() {
-        let hours = |text: &str| retention_hours(&DataBackups { retention: Some(text.into()), ..DataBackups::default() }).ok();
+        let hours =
+            |text: &str| retention_hours(&DataBackups { retention: Some(text.into()), ..DataBackups::default() }).ok();
         assert_eq!(["36h", "14d", "2w"].map(hours), [Some(36), Some(336), Some(336)]);
         // To CloudNativePG, `m` means months.
         for odd in ["", "14", "0d", "-1d", "3m", "1.5d", "3651d", "4294967295w", "é"] {

@@ -166,7 +166,10 @@ mod tests {
             backup("3", PROVED, Some(30)),
             backup("2", PROVED, Some(20)),
         ];
-        let shown = listing.backups(DataKind::Postgres, "db", runs.clone()).into_iter().map(|it| format!("{} {}", it.name, it.phase));
+        let shown = listing
+            .backups(DataKind::Postgres, "db", runs.clone())
+            .into_iter()
+            .map(|it| format!("{} {}", it.name, it.phase));
         assert_eq!(Vec::from_iter(shown), ["7 Running", "6 Proved", "5 Failed", "4 Failed", "3 Damaged", "1 Unproved"]);
         assert_eq!(Listing::default().backups(DataKind::Postgres, "db", runs.clone()), runs);
     }

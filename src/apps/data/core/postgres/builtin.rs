@@ -9,10 +9,10 @@ use bko_workload::{capacity, single_server};
 use super::spec::{VERSION, parameters};
 use super::{OWNER, PORT, extensions, replication, upgrade};
 use crate::database::Credentials;
-use crate::{lost, names};
 use crate::pass::{Pass, Phase, State};
 use crate::server::{DISK, LiveServer, Server};
 use crate::size::Wanted;
+use crate::{lost, names};
 
 const SOCKETS: &str = "/run/postgresql";
 const TLS: &str = "/etc/addon/tls";

@@ -23,9 +23,9 @@ use k8s_openapi::api::core::v1::LocalObjectReference;
 use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{OWNER, PORT};
 use super::extensions;
 use super::spec::{VERSION, parameters};
+use super::{OWNER, PORT};
 use crate::pass::{Pass, Phase, State, WHILE_UNWATCHED, Write, decode, name_taken};
 use crate::size::{MI, Wanted, requirements};
 use crate::sleep::HIBERNATION;

@@ -14,11 +14,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::log_tail;
 use super::planner::{Planner, StepResult, StepState, fail, is_database, no_copy};
 use super::servers::{self, Readiness, Server};
+use crate::backups::dump::{DatabaseToCopy, Load};
 use crate::dump::{self, PROVED};
 use crate::jobs::state::ObservedJob;
 use crate::jobs::{self, Progress};
 use crate::pass::Write;
-use crate::backups::dump::{DatabaseToCopy, Load};
 
 /// Waits until each database has a verified dump that is recent enough. A pull request's preview that copies another
 /// app's database uses the dumps of that database.

@@ -20,8 +20,8 @@ use k8s_openapi::api::core::v1::{Event, Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
-use crate::pass::{self, Pass, Write};
 use crate::backups::dump::{DatabaseToCopy, Jobs, Source};
+use crate::pass::{self, Pass, Write};
 use crate::project::Project;
 
 /// The timeout of the step `Backup`, and also of the step `Restore`.

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 pub(super) use self::setups::{customised_folder_config, dump_report, restic_report, s3_config};
 use self::store::Store;
 pub(super) use self::store::decode;
+use crate::backups::dump::Source;
 pub(super) use crate::names::BACKUP_NAMESPACE as BACKUPS;
 use crate::pass::{Plan, Write};
-use crate::backups::dump::Source;
 
 /// The namespace of the app "shop".
 pub(super) const PROJECT: &str = "app-shop";

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bko_apps_core::api::{AddonStatus, App, DatabaseBackup};
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
+use bko_apps_data_core::backups::dump::LOG;
 use bko_apps_data_core::dump::listing::{Listing, REQUEST, SECRET};
 use bko_apps_data_core::dump::log::Span;
 use bko_apps_data_core::dump::{PROVED, SEED_SECRET};
-use bko_apps_data_core::backups::dump::LOG;
 use bko_base::{condition, json};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;

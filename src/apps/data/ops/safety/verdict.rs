@@ -1,10 +1,10 @@
 //! How one piece of data stands, by its status. Pure.
 
 use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, RESTORED};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::{BackupMethod, DataKind};
 use bko_apps_core::{data_loss, preview};
-use bko_apps_core::backup_source::BackupSource;
 use bko_apps_data_core::backups;
 use bko_apps_data_core::backups::dump::{self, LOG};
 use bko_apps_data_core::whereabouts;

@@ -98,7 +98,9 @@ impl Observed {
     fn is_being_restored(&self, namespace: &str, (kind, name): (DataKind, &str)) -> bool {
         let postgres = self.objects.databases.iter().map(|one| BackupSource::from(one.as_ref()));
         let mut all = postgres.chain(self.objects.mariadbs.iter().map(|one| BackupSource::from(one.as_ref())));
-        all.any(|one| (one.kind, one.namespace(), one.name()) == (kind, namespace, name) && one.pending_recovery().is_some())
+        all.any(|one| {
+            (one.kind, one.namespace(), one.name()) == (kind, namespace, name) && one.pending_recovery().is_some()
+        })
     }
 
     fn data_key(&self, app: &App, (kind, name): (DataKind, &str)) -> Key {

@@ -10,10 +10,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::method::DumpPass;
 use super::task::{self, Task};
-use crate::dump::job::{LOG_URL, LogOrder, Order, Report};
-use crate::job_failure::Failure;
 use crate::backups::history::{self, BackupPhase, History, StoredBackup};
 use crate::backups::schedule::{self, Schedule};
+use crate::dump::job::{LOG_URL, LogOrder, Order, Report};
+use crate::job_failure::Failure;
 use crate::jobs::Outcome;
 use crate::pass::hash;
 use crate::postgres::replication;

@@ -65,7 +65,8 @@ impl<'a> Task<'a> {
         let scratch_image = major.and_then(|major| task::scratch_image(config, &major.to_string()));
         let scratch_image = scratch_image
             .ok_or_else(|| Failure::other("the installation has no image for the source's PostgreSQL version"))?;
-        let disk_gibibytes = self.disk_gibibytes.max(task::disk_gibibytes(BackupSource::from(&source.database).database()));
+        let disk_gibibytes =
+            self.disk_gibibytes.max(task::disk_gibibytes(BackupSource::from(&source.database).database()));
         let order = Order {
             place: self.order.place,
             reader: self.order.reader,

@@ -15,10 +15,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::method::DumpPass;
 use super::{bases, streamer};
-use crate::dump::listing::Listing;
 use crate::backups::health::OVERDUE;
 use crate::backups::history::{self, BackupPhase};
 use crate::backups::schedule::Schedule;
+use crate::dump::listing::Listing;
 use crate::pass::WHILE_UNWATCHED;
 use crate::postgres::replication;
 

@@ -68,12 +68,7 @@ impl Streamers {
 }
 
 /// Creates or replaces a database's streamer. The error says why the log is not being stored.
-pub(super) fn keep(
-    pass: &mut Pass<'_>,
-    source: &BackupSource,
-    jobs: &Jobs,
-    is_up: bool,
-) -> Result<(), Failure> {
+pub(super) fn keep(pass: &mut Pass<'_>, source: &BackupSource, jobs: &Jobs, is_up: bool) -> Result<(), Failure> {
     let streamers = &jobs.streamers;
     if let Some(refusal) = &streamers.refusal {
         return Err(Failure::refused(refusal));

@@ -9,10 +9,10 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::quantity::Quantity;
 
+use crate::backups::schedule;
 use crate::dump;
 use crate::dump::job::{CA, LogOrder, Order, URL};
 use crate::job_failure::Failure;
-use crate::backups::schedule;
 use crate::jobs::seed;
 use crate::pass::Pass;
 use crate::postgres::external;
@@ -94,7 +94,8 @@ impl<'a> Task<'a> {
         let (seed, database) = (seed::find(&pass.project.secrets)?, source.database());
         let engine = pass.kind.engine().ok_or_else(|| Failure::other(format!("a {} has no dumps", pass.kind)))?;
         let is_postgres = pass.kind == AddonKind::Postgres;
-        let major = database.version.as_ref().or_else(|| newest_version(pass.config).filter(|_| database.is_external()));
+        let major =
+            database.version.as_ref().or_else(|| newest_version(pass.config).filter(|_| database.is_external()));
         let no_image = || Failure::other(format!("the installation has no image of this version of {}", engine.name));
         let image = major.and_then(|major| (engine.images)(&pass.config.addons).get(major)).ok_or_else(no_image)?;
         let scratch_image =

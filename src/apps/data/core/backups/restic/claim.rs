@@ -37,7 +37,8 @@ pub(super) enum Access<'a> {
 
 /// Mounts the claim in the pod's main container. The pod of a volume runs as the user who owns the files.
 pub(super) fn attach(pod: &mut PodSpec, pass: &ResticPass<'_>, site: &Site, access: Access<'_>) -> Result<(), Failure> {
-    let claim = pass.method.observed.claim.as_ref().ok_or_else(|| Failure::other("the volume claim no longer exists"))?;
+    let claim =
+        pass.method.observed.claim.as_ref().ok_or_else(|| Failure::other("the volume claim no longer exists"))?;
     let release = site.release(pass.method.observed.app.as_ref()).filter(|_| pass.method.kind == Kind::Volume);
     let volume = if let Access::ReadSnapshot(job) = access {
         snapshot::volume(VOLUME, claim, job)

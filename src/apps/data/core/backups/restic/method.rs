@@ -77,23 +77,23 @@ impl<'a> Method<'a> for Restic<'a> {
         name: &str,
         retention_hours: Option<u32>,
     ) -> Result<Outcome<StoredBackup>, Failure> {
-    // Twice, since what an outage has cut off is sent again.
-    let size = pass.method.observed.claim.as_ref().and_then(capacity).and_then(Quantity::parse).map_or(0, Quantity::units);
-    let most_bytes = u64::try_from(size).ok().map(|size| size.saturating_mul(2).max(MIN_UPLOAD_LIMIT));
-    let order = Order { name: Some(name.into()), retention_hours, most_bytes, ..Order::default() };
-    let source = pass.source.name();
-    let is_second_attempt = writers::has_found_database(pass);
-    let attempt = if is_second_attempt { format!("{name}-stopped") } else { name.into() };
-    let outcome = match run::advance(pass, Task { purpose: Purpose::Backup, attempt, source, order }) {
-        Err(failure) if failure.reason == Reason::RunningDatabase && !is_second_attempt => {
-            writers::note_database(pass, &failure.message);
-            Outcome::waiting("starting again, with the processes that write to the volume stopped")
-        }
-        outcome => outcome?,
-    };
-    Ok(outcome.map(|report| stored(report, pass.method.kind)))
-}
-
+        // Twice, since what an outage has cut off is sent again.
+        let size =
+            pass.method.observed.claim.as_ref().and_then(capacity).and_then(Quantity::parse).map_or(0, Quantity::units);
+        let most_bytes = u64::try_from(size).ok().map(|size| size.saturating_mul(2).max(MIN_UPLOAD_LIMIT));
+        let order = Order { name: Some(name.into()), retention_hours, most_bytes, ..Order::default() };
+        let source = pass.source.name();
+        let is_second_attempt = writers::has_found_database(pass);
+        let attempt = if is_second_attempt { format!("{name}-stopped") } else { name.into() };
+        let outcome = match run::advance(pass, Task { purpose: Purpose::Backup, attempt, source, order }) {
+            Err(failure) if failure.reason == Reason::RunningDatabase && !is_second_attempt => {
+                writers::note_database(pass, &failure.message);
+                Outcome::waiting("starting again, with the processes that write to the volume stopped")
+            }
+            outcome => outcome?,
+        };
+        Ok(outcome.map(|report| stored(report, pass.method.kind)))
+    }
 }
 
 fn is_opted_out(pass: &ResticPass<'_>) -> bool {

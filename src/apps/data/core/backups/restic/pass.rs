@@ -82,10 +82,13 @@ impl<'a> ResticPass<'a> {
         }
         let (conditions, data) = (self.conditions.clone(), self.data.clone());
         Some(match &self.source.details {
-            Details::Volume(volume) => Write::status(&VolumeStatus { conditions, data, ..volume.status.clone().unwrap_or_default() }),
-            Details::Redis(store) => {
-                Write::status(&RedisStatus { addon: AddonStatus { conditions, ..store.status.clone().unwrap_or_default().addon }, data })
+            Details::Volume(volume) => {
+                Write::status(&VolumeStatus { conditions, data, ..volume.status.clone().unwrap_or_default() })
             }
+            Details::Redis(store) => Write::status(&RedisStatus {
+                addon: AddonStatus { conditions, ..store.status.clone().unwrap_or_default().addon },
+                data,
+            }),
             Details::Bucket(bucket) => {
                 let old = bucket.status.clone().unwrap_or_default();
                 Write::status(&BucketStatus { addon: AddonStatus { conditions, ..old.addon.clone() }, data, ..old })

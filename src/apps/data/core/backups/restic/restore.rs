@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{Recovery, RESTORED, RESTORING, annotation};
+use bko_apps_core::api::{RESTORED, RESTORING, Recovery, annotation};
 use bko_apps_core::facts::{VERIFIED_ORIGIN, legacy};
 use bko_base::printable;
 use bko_workload::fields::MetadataExt as _;

@@ -116,7 +116,12 @@ impl<'a> Run<'a> {
             return Ok(Progress::Waiting("waiting for the pod of an earlier attempt to stop".into()));
         }
         pass.again(slots::POLL_INTERVAL);
-        if !slots::is_free(pass.source.namespace(), &pass.method.observed.turns, &pass.method.observed.trusted.pods, pass.now) {
+        if !slots::is_free(
+            pass.source.namespace(),
+            &pass.method.observed.turns,
+            &pass.method.observed.trusted.pods,
+            pass.now,
+        ) {
             pass.method.plan.awaits_slot |= self.purpose == Purpose::Restore;
             return Ok(Progress::Waiting(slots::WAITING.into()));
         }

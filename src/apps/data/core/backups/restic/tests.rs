@@ -321,8 +321,7 @@ fn new_data_is_backed_up_three_minutes_after_it_is_ready() {
 fn lost_data_is_not_backed_up_by_its_schedule_or_on_request() {
     for kind in ["Volume", "Redis", "ObjectBucket"] {
         let mut world = World::new(kind, json!({"persistent": true}));
-        let loss =
-            bko_apps_core::data_loss::Cause::Wiped.condition(world.source().kind, "shop", "data", world.now);
+        let loss = bko_apps_core::data_loss::Cause::Wiped.condition(world.source().kind, "shop", "data", world.now);
         world.object["status"]["conditions"] = json!([loss]);
         world.wait(24 * 60);
         assert!(world.source().data.backups.is_empty(), "{kind}");

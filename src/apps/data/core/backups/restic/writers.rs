@@ -16,8 +16,8 @@ use k8s_openapi::api::core::v1::{Pod, PodSpec};
 
 use super::pass::ResticPass;
 use super::site::Site;
-use crate::job_failure::Failure;
 use crate::backups::history;
+use crate::job_failure::Failure;
 use crate::restic::Kind;
 
 /// How long the writers may take to stop.

@@ -4,10 +4,10 @@ use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::world::{BEGIN, World, names, order, read, steps};
+use crate::backups::dump::Source;
 use crate::dump::job::Report;
 use crate::dump::{self, SEED, SEED_SECRET};
 use crate::names::BACKUP_NAMESPACE;
-use crate::backups::dump::Source;
 
 const SQL: &str = "TRUNCATE mail";
 

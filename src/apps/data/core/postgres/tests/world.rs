@@ -8,11 +8,11 @@ use k8s_openapi::ByteString;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::backups::dump::{Jobs, Source, log_trouble};
 use crate::dump::job::{Order, Report};
 use crate::dump::listing::{self, Listing, Log};
 use crate::names::BACKUP_NAMESPACE;
 use crate::pass::Write;
-use crate::backups::dump::{Jobs, Source, log_trouble};
 use crate::postgres::{Certificate, plan};
 use crate::project::{Project, text};
 

@@ -7,11 +7,11 @@ use jiff::{SignedDuration, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::backups::restic::{Observed, Side, Site, plan};
 use crate::names::BACKUP_NAMESPACE as TRUSTED;
 use crate::pass::Write;
 use crate::restic::Contents;
 use crate::restic::job::{Order, Report};
-use crate::backups::restic::{Observed, Side, Site, plan};
 
 pub(super) const PROJECT: &str = "app-shop";
 const BEGIN: &str = "2026-01-01T12:00:00Z";

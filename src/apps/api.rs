@@ -2,24 +2,28 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`wire`] | what is sent, and its limits |
+//! | `stream` | the lines of streams |
 //! | `view` | what the pages of the dashboard show, and how it is worked out |
-//! | `routes` | the endpoints, which call [`crate::ops`] |
+//! | `routes` | the list of all endpoints, which each feature's `api` module declares |
 //! | `console` | what they share in a process: a console, or a command line with a kubeconfig |
 //! | `feed` | an operation's output → NDJSON, as fast as the client reads |
-//! | `backend` | the client of the endpoints |
+//! | `backend` | the client of the endpoints, which each feature's `client` module extends |
 
 pub(crate) mod backend;
 pub(crate) mod console;
 pub(crate) mod feed;
-#[macro_use]
 pub(crate) mod routes;
+pub(crate) mod stream;
 pub(crate) mod view;
-pub mod wire;
 
+pub(crate) use backend::follower::Follower;
 pub use backend::{Backend, Connection, Remote};
 use bko_api::{Folder, Part};
 use include_dir::include_dir;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::ops::Event;
 
 /// The frame that all pages of apps share, and the pages of each feature.
 static PAGES: &[Folder] = &[
@@ -40,3 +44,38 @@ static PAGES: &[Folder] = &[
 
 /// Apps, as a part of the API.
 pub const API: Part = Part { family: "apps", endpoints: routes::endpoints, pages: PAGES, start: console::start };
+
+/// A value, and what its operation has reported.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "{T}WithEvents")]
+pub(crate) struct Reported<T> {
+    /// The value.
+    #[serde(flatten)]
+    pub value: T,
+    /// Warnings and notices.
+    pub events: Vec<Event>,
+}
+
+/// A value, and the version that a write may be based on.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "Versioned{T}")]
+pub(crate) struct Versioned<T> {
+    /// The value.
+    #[serde(flatten)]
+    pub value: T,
+    /// For `If-Match`.
+    pub version: String,
+}
+
+/// Whether to wait.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Wait {
+    /// Whether to answer only once the controller has acted.
+    #[serde(default)]
+    pub wait: bool,
+}
+
+/// A message that has nothing to say.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct NoDetails {}

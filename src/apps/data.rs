@@ -4,5 +4,5 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
+mod client;
 pub mod ops;
-pub(crate) mod wire;

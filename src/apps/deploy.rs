@@ -4,6 +4,6 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
+mod client;
 pub mod ops;
 pub(crate) mod view;
-pub(crate) mod wire;

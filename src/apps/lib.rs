@@ -8,7 +8,6 @@ pub use api::API;
 pub use cli::APPS;
 pub use cluster_backup::BACKUP;
 
-#[macro_use]
 pub mod api;
 mod cli;
 mod cluster_backup;
@@ -21,7 +20,7 @@ pub mod ops;
 mod previews;
 mod processes;
 pub mod projects;
-mod rehearsals;
+pub mod rehearsals;
 mod repositories;
 pub mod routing;
 pub mod settings;

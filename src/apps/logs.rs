@@ -4,6 +4,6 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
+mod client;
 pub(crate) mod colour;
 pub mod ops;
-pub(crate) mod wire;

@@ -2,5 +2,4 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
-pub(crate) mod ops;
-pub(crate) mod wire;
+pub mod ops;

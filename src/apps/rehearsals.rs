@@ -4,3 +4,5 @@ pub(crate) mod api;
 pub(crate) mod cli;
 pub(crate) mod ops;
 pub(crate) mod view;
+
+pub use api::GET_REHEARSAL;

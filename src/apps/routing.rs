@@ -4,4 +4,5 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
+mod client;
 pub mod ops;

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_api::{Call, Endpoint, Folder, Host, Need, Outcome, Part, Problem, Reason, Right, Route, Running};
+use bko_api::need::{PLATFORM_ADMIN, PLATFORM_VIEWER};
+use bko_api::{Call, Endpoint, Folder, Host, Operation, Outcome, Part, Problem, Reason, Running};
 use bko_backup_cluster::Status;
 use bko_engine::cli::exit::Code;
 use bko_engine::cluster::{Cluster, Limits};
 use bko_engine::inspect::{Inspection, Request, inspect};
 use bko_engine::runtime::server::Server;
-use http::Method;
 use include_dir::include_dir;
 use serde::Deserialize;
 use tokio::runtime::Handle;
@@ -52,14 +52,15 @@ fn start(host: Host<'_>) -> anyhow::Result<Running> {
     Ok(Running { work, ..Running::new(Inspector { server: host.server.clone(), namespace, kept: Arc::default() }) })
 }
 
+const GET_INSTALLATION: Operation<(), (), Arc<Inspection>> =
+    Operation::get("/api/installation", "getInstallation", PLATFORM_VIEWER)
+        .summary("Shows components, revisions, drift, certificates and findings. An answer is kept for 30 seconds.");
+const GET_CLUSTER_BACKUPS: Operation<(), (), Status> =
+    Operation::get("/api/cluster/backups", "getClusterBackups", PLATFORM_ADMIN)
+        .summary("Shows the last backups, and the archives.");
+
 fn endpoints() -> Vec<Endpoint> {
-    let summary = "Shows components, revisions, drift, certificates and findings. An answer is kept for 30 seconds.";
-    let need = Need::Platform(Right::ViewPlatform);
-    let (manage, of_backups) = (Need::Platform(Right::ManagePlatform), "Shows the last backups, and the archives.");
-    vec![
-        Route::new(Method::GET, "/api/installation", "getInstallation", need, summary).gives(installation),
-        Route::new(Method::GET, "/api/cluster/backups", "getClusterBackups", manage, of_backups).gives(backups),
-    ]
+    vec![GET_INSTALLATION.serve(installation), GET_CLUSTER_BACKUPS.serve(backups)]
 }
 
 async fn backups(call: Call) -> Outcome<Status> {
@@ -97,7 +98,7 @@ impl Inspector {
         let looked = looked.ok_or_else(|| Problem::new(Reason::Unavailable, "the console is shutting down"))?;
         looked.map(Arc::new).map_err(|failure| {
             let reason = if failure.code == Code::Refused { Reason::NotFound } else { Reason::Unavailable };
-            Problem { reason, ..bko_api::problem(failure) }
+            Problem { reason, ..failure.into_problem() }
         })
     }
 }

@@ -12,13 +12,12 @@ mod view;
 
 use std::sync::Arc;
 
-use bko_api::{Call, Endpoint, Folder, Host, Need, Outcome, Part, Problem, Reason, Right, Route, Running};
+use bko_api::{Call, Endpoint, Folder, Host, Lines, Operation, Outcome, Part, Problem, Reason, Running};
 use bko_base::dns;
 use bko_delivery_core::api::{Cell, PackageDeployment, Run};
 use bko_delivery_core::migrations::Step;
 use bko_delivery_core::overview::Row;
 use futures::Stream;
-use http::Method;
 use include_dir::include_dir;
 use kube::{Client, ResourceExt as _};
 use schemars::JsonSchema;
@@ -26,6 +25,7 @@ use serde::Deserialize;
 
 use crate::ops::migrations::Filter;
 use crate::ops::{self, Failure};
+use bko_api::need::PLATFORM_VIEWER;
 use detail::PackageDetail;
 use log::{PackageLogItem, PackageLogQuery};
 use matrix::PackageMatrix;
@@ -79,38 +79,50 @@ fn start(host: Host<'_>) -> anyhow::Result<Running> {
     Ok(Running::new(Reader { client, matrix: Shared::new(), migrations: Shared::new(), stores: Shared::new() }))
 }
 
+const LIST_PACKAGES: Operation<PackagesQuery, (), Packages> =
+    Operation::get("/api/delivery/packages", "listPackages", PLATFORM_VIEWER)
+        .summary("Lists the deployed packages, 500 per page.");
+const GET_PACKAGE: Operation<(), (), PackageDetail> =
+    Operation::get("/api/delivery/packages/{namespace}/{name}", "getPackage", PLATFORM_VIEWER)
+        .summary("Shows a deployed package.");
+const LIST_PACKAGE_RUNS: Operation<(), (), PackageRuns> =
+    Operation::get("/api/delivery/packages/{namespace}/{name}/runs", "listPackageRuns", PLATFORM_VIEWER)
+        .summary("Lists a package's latest runs.");
+const GET_PACKAGE_RUN: Operation<(), (), PackageRun> =
+    Operation::get("/api/delivery/packages/{namespace}/{name}/runs/{run}", "getPackageRun", PLATFORM_VIEWER)
+        .summary("Shows one run of a package.");
+const GET_PACKAGE_RUN_LOGS: Operation<PackageLogQuery, (), Lines<PackageLogItem>> =
+    Operation::get("/api/delivery/packages/{namespace}/{name}/runs/{run}/logs", "getPackageRunLogs", PLATFORM_VIEWER)
+        .summary("Streams a run's log.");
+const LIST_PACKAGE_MIGRATIONS: Operation<MigrationsQuery, (), PackageMigrations> =
+    Operation::get("/api/delivery/packages/{namespace}/{name}/migrations", "listPackageMigrations", PLATFORM_VIEWER)
+        .summary("Lists a package's migrations, 500 per page.");
+const GET_PACKAGE_MATRIX: Operation<MatrixQuery, (), PackageMatrix> =
+    Operation::get("/api/delivery/matrix", "getPackageMatrix", PLATFORM_VIEWER)
+        .summary("Shows each package in each cell of this cluster.");
+const LIST_STORES: Operation<(), (), DeliveryStores> =
+    Operation::get("/api/delivery/stores", "listStores", PLATFORM_VIEWER)
+        .summary("Lists the stores, and all migrations that need manual action.");
+const GET_STORE: Operation<(), (), Arc<DeliveryStoreDetail>> =
+    Operation::get("/api/delivery/stores/{namespace}/{name}", "getStore", PLATFORM_VIEWER)
+        .summary("Shows a store with its migrations.");
+
 fn endpoints() -> Vec<Endpoint> {
-    let get = |path, id, summary| Route::new(Method::GET, path, id, Need::Platform(Right::ViewPlatform), summary);
     vec![
-        get("/api/delivery/packages", "listPackages", "Lists the deployed packages, 500 per page.")
-            .with_query::<PackagesQuery>()
-            .gives(packages),
-        get("/api/delivery/packages/{namespace}/{name}", "getPackage", "Shows a deployed package.").gives(package),
-        get("/api/delivery/packages/{namespace}/{name}/runs", "listPackageRuns", "Lists a package's latest runs.")
-            .gives(runs),
-        get("/api/delivery/packages/{namespace}/{name}/runs/{run}", "getPackageRun", "Shows one run of a package.")
-            .gives(run),
-        get("/api/delivery/packages/{namespace}/{name}/runs/{run}/logs", "getPackageRunLogs", "Streams a run's log.")
-            .with_query::<PackageLogQuery>()
-            .streams(run_logs),
-        get(
-            "/api/delivery/packages/{namespace}/{name}/migrations",
-            "listPackageMigrations",
-            "Lists a package's migrations, 500 per page.",
-        )
-        .with_query::<MigrationsQuery>()
-        .gives(migrations),
-        get("/api/delivery/matrix", "getPackageMatrix", "Shows each package in each cell of this cluster.")
-            .with_query::<MatrixQuery>()
-            .gives(matrix),
-        get("/api/delivery/stores", "listStores", "Lists the stores, and all migrations that need manual action.")
-            .gives(stores),
-        get("/api/delivery/stores/{namespace}/{name}", "getStore", "Shows a store with its migrations.").gives(store),
+        LIST_PACKAGES.serve(packages),
+        GET_PACKAGE.serve(package),
+        LIST_PACKAGE_RUNS.serve(runs),
+        GET_PACKAGE_RUN.serve(run),
+        GET_PACKAGE_RUN_LOGS.stream(run_logs),
+        LIST_PACKAGE_MIGRATIONS.serve(migrations),
+        GET_PACKAGE_MATRIX.serve(matrix),
+        LIST_STORES.serve(stores),
+        GET_STORE.serve(store),
     ]
 }
 
-async fn packages(call: Call) -> Outcome<Packages> {
-    let (client, PackagesQuery { namespace, after }) = (call.state::<Reader>()?.client.clone(), call.query()?);
+async fn packages(call: Call, PackagesQuery { namespace, after }: PackagesQuery) -> Outcome<Packages> {
+    let client = call.state::<Reader>()?.client.clone();
     namespace.as_deref().map_or(Ok(()), check_namespace)?;
     let all = ops::status::of_objects(&client, namespace.as_deref()).await.map_err(unavailable)?;
     let (packages, next) = page(all.into_iter().map(Package::from), Package::place, after.as_deref());
@@ -121,8 +133,8 @@ async fn package(call: Call) -> Outcome<PackageDetail> {
     Ok(PackageDetail::from(&named(&call).await?))
 }
 
-async fn matrix(call: Call) -> Outcome<PackageMatrix> {
-    let (reader, MatrixQuery { environment }) = (call.state::<Reader>()?, call.query()?);
+async fn matrix(call: Call, MatrixQuery { environment }: MatrixQuery) -> Outcome<PackageMatrix> {
+    let reader = call.state::<Reader>()?;
     let client = &reader.client;
     let read = async {
         tokio::try_join!(ops::status::of_objects(client, None), ops::cells::list(client)).map_err(unavailable)
@@ -139,13 +151,13 @@ async fn run(call: Call) -> Outcome<PackageRun> {
     Ok(named_run(&call, &named(&call).await?)?.clone().into())
 }
 
-async fn run_logs(call: Call) -> Outcome<impl Stream<Item = PackageLogItem>> {
-    let (client, query, object) = (call.state::<Reader>()?.client.clone(), call.query()?, named(&call).await?);
+async fn run_logs(call: Call, query: PackageLogQuery) -> Outcome<impl Stream<Item = PackageLogItem>> {
+    let (client, object) = (call.state::<Reader>()?.client.clone(), named(&call).await?);
     log::open(&client, &object, named_run(&call, &object)?, query).await
 }
 
-async fn migrations(call: Call) -> Outcome<PackageMigrations> {
-    let (reader, MigrationsQuery { after }) = (call.state::<Reader>()?, call.query()?);
+async fn migrations(call: Call, MigrationsQuery { after }: MigrationsQuery) -> Outcome<PackageMigrations> {
+    let reader = call.state::<Reader>()?;
     let object = named(&call).await?;
     let read = async { ops::migrations::of_package(&reader.client, &object).await.map_err(unavailable) };
     let all = reader.migrations.get(object.uid().unwrap_or_default(), Box::pin(read)).await?;

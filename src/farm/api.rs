@@ -150,7 +150,7 @@ async fn answered<T>(request: impl Future<Output = Result<T, Failure>>) -> Outco
     let unavailable = |why: String| Problem::new(Reason::Unavailable, why);
     let answer = tokio::time::timeout(TIMEOUT, request).await;
     let answer = answer.map_err(|_| unavailable("the API server is not responding".into()))?;
-    answer.map_err(|failure| match bko_api::problem(failure) {
+    answer.map_err(|failure| match failure.into_problem() {
         problem if matches!(problem.reason, Reason::Refused | Reason::NotFound) => problem,
         problem => unavailable(problem.error),
     })

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
+use bko_api::need::ANYBODY;
+use bko_api::{Lines, Operation};
 use bko_api_client::{Client, is_temporary};
 use futures::StreamExt as _;
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -15,6 +17,9 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::within;
 
+const READ: Operation<(), (), u8> = Operation::get("/api/a", "read", ANYBODY);
+const CHANGE: Operation<(), Value, u8> = Operation::put("/api/a", "change", ANYBODY);
+const STREAM: Operation<(), (), Lines<u8>> = Operation::get("/api/lines", "stream", ANYBODY);
 const TOKEN: &str = "shp_1_canary";
 
 /// Gets the whole request, and how many came before it.
@@ -238,8 +243,8 @@ async fn an_answer_of_somebody_else_is_explained_and_no_redirect_is_followed() {
 async fn a_read_is_tried_again_and_a_change_is_not() {
     let mock = Mock::start(|_, before| if before == 0 { reply(502, "text/plain", "") } else { ok(&json!(7)) }).await;
     let client = mock.client();
-    assert_eq!((client.get(&["a"]).send::<u8>().await.unwrap(), mock.take().len()), (7, 2));
-    let change = client.put(&["a"]).version(Some("3")).json(&json!({"b": 1})).send::<u8>().await;
+    assert_eq!((client.call(READ, &[]).send().await.unwrap(), mock.take().len()), (7, 2));
+    let change = client.call(CHANGE, &[]).version(Some("3".into())).json(&json!({"b": 1})).send().await;
     let seen = mock.take();
     assert!(is_temporary(&change.unwrap_err()) && seen.len() == 1);
     assert!(seen[0].contains("if-match: \"3\"\r\n") && seen[0].ends_with(r#"{"b":1}"#), "{seen:?}");
@@ -253,7 +258,7 @@ async fn a_stream_that_is_cut_between_two_lines_has_not_ended() {
     });
     let client = mock.await.client();
     for want in [&[Ok(7)][..], &[Ok(7), Err(true)]] {
-        let lines = client.get(&["lines"]).lines::<u8>().await.unwrap();
+        let lines = client.call(STREAM, &[]).lines().await.unwrap();
         let read: Vec<_> = within(lines.map(|line| line.map_err(|failure| is_temporary(&failure))).collect()).await;
         assert_eq!(read, want);
     }

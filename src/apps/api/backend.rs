@@ -1,25 +1,18 @@
 //! The client of the endpoints of apps. With a kubeconfig it calls them in this process, with the user's rights in the
 //! cluster, and else at a console. Shell.
-//!
-//! A verb calls an operation by its function in `calls` if it has one, and else by its name, with [`Backend::call`].
 
-mod calls;
-mod follower;
-mod streams;
-mod waits;
+pub(crate) mod follower;
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use bko_api::Endpoint;
-use bko_api_client::{Client, Operation, Transport};
+use bko_api::Operation;
+use bko_api_client::{Client, Request, Transport};
 use bko_apps_core::{project, validate};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::Reported;
 use super::console::Console;
-use super::routes;
-use super::wire::Wait;
-use crate::ops::{Context, Event, Outcome, failed, usage};
+use crate::ops::{Context, Event, Outcome, usage};
 
 /// A way to the apps of an installation.
 pub enum Connection {
@@ -46,20 +39,14 @@ pub struct Remote {
     events: Arc<dyn Fn(Event) + Send + Sync>,
 }
 
-fn endpoint(operation: &str) -> Outcome<&'static Endpoint> {
-    static ALL: LazyLock<Vec<Endpoint>> = LazyLock::new(routes::endpoints);
-    let found = ALL.iter().find(|endpoint| endpoint.route.id == operation);
-    found.ok_or_else(|| failed(format!("the API has no operation \"{operation}\"")))
-}
-
 impl Connection {
     /// Begins the call of an operation whose path has no parameter.
-    pub fn call(&self, operation: &str) -> Outcome<Operation> {
+    pub(crate) fn call<Q, B, A>(&self, operation: Operation<Q, B, A>) -> Request<Q, B, A> {
         let transport = match self {
             Self::Cluster(client) => Console::in_process(client.clone(), None),
             Self::Api(client) => Transport::Http(client.clone()),
         };
-        Ok(transport.call(endpoint(operation)?, &[]))
+        transport.call(operation, &[])
     }
 
     /// The app of this name, which need not exist. `events` gets the progress.
@@ -74,32 +61,20 @@ impl Connection {
 
 impl Backend {
     /// Begins the call of an operation. `parameters` are those of its path after the project, in their order.
-    pub fn call(&self, operation: &str, parameters: &[&str]) -> Outcome<Operation> {
+    pub fn call<Q, B, A>(&self, operation: Operation<Q, B, A>, parameters: &[&str]) -> Request<Q, B, A> {
         let transport = match self {
             Self::Cluster(ctx) => Console::in_process(ctx.client.clone(), Some(ctx.clone())),
             Self::Api(api) => Transport::Http(api.client.clone()),
         };
-        let endpoint = endpoint(operation)?;
-        let project = endpoint.route.path.contains("{project}").then(|| self.name());
-        Ok(transport.call(endpoint, &[project.as_slice(), parameters].concat()))
-    }
-
-    /// The same for a change that can be answered only once the controller has acted.
-    fn change(&self, operation: &str, parameters: &[&str], wait: bool) -> Outcome<Operation> {
-        Ok(self.call(operation, parameters)?.query(&Wait { wait }))
+        let project = operation.route.path.contains("{project}").then(|| self.name());
+        let is_change = !operation.route.method.is_safe();
+        let request = transport.call(operation, &[project.as_slice(), parameters].concat());
+        if is_change { request.slow() } else { request }
     }
 
     /// Makes a call whose answer has events, and passes those on.
-    pub async fn reported<T: DeserializeOwned>(&self, call: Operation) -> Outcome<T> {
-        /// The console of an earlier release sends no events with some answers.
-        #[derive(Deserialize)]
-        struct Answer<V> {
-            #[serde(flatten)]
-            value: V,
-            #[serde(default)]
-            events: Vec<Event>,
-        }
-        let Answer { value, events } = call.send().await?;
+    pub(crate) async fn reported<T: DeserializeOwned>(&self, request: Request<(), (), Reported<T>>) -> Outcome<T> {
+        let Reported { value, events } = request.send().await?;
         events.into_iter().for_each(|event| self.emit(event));
         Ok(value)
     }
@@ -126,7 +101,8 @@ impl Backend {
         project::namespace(self.name())
     }
 
-    fn emit(&self, event: Event) {
+    /// Reports progress to the user.
+    pub(crate) fn emit(&self, event: Event) {
         match self {
             Self::Cluster(ctx) => ctx.emit(event),
             Self::Api(api) => (api.events)(event),

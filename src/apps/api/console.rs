@@ -5,10 +5,10 @@ mod lineage;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use bko_api::{Call, Caller, Host, Reason, Right, Running};
+use bko_api::{Call, Caller, Endpoint, Host, Reason, Right, Running};
 use bko_api_client::Transport;
 use bko_apps_core::api::{App, MANAGER, MariaDb, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::config::NAMESPACE;
@@ -138,7 +138,8 @@ impl Console {
 
     /// The way to the endpoints for somebody who has a kubeconfig.
     pub(crate) fn in_process(client: Client, app: Option<Context>) -> Transport {
-        Transport::InProcess(Arc::new(Self::new(client, Process::CommandLine(app))))
+        static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(super::routes::endpoints);
+        Transport::InProcess(&ENDPOINTS, Arc::new(Self::new(client, Process::CommandLine(app))))
     }
 
     /// All Apps.

@@ -7,16 +7,16 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use bko_api::{Call, problem};
+use bko_api::Call;
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::console::signed_in;
-use crate::logs::wire::Item;
-use crate::ops::{Outcome, failed};
+use super::console::{open, signed_in};
+use crate::api::stream::Item;
+use crate::ops::{Context, Outcome, failed};
 
 /// Lines of logs that wait for the reader.
 const AHEAD: usize = 8;
@@ -79,7 +79,7 @@ impl Feed {
                 .catch_unwind()
                 .await
                 .unwrap_or_else(|_| Err(failed("internal error: the operation panicked")));
-            feed.push(ended.map_or_else(|failure| Item::Problem(problem(failure)), |()| Item::End {}));
+            feed.push(ended.map_or_else(|failure| Item::Problem(failure.into_problem()), |()| Item::End {}));
         }))
     }
 
@@ -119,6 +119,18 @@ impl Feed {
         let body = Body::from_stream(stream::iter(began.map(Ok)).chain(lines));
         Ok(([(CONTENT_TYPE, "application/x-ndjson")], body).into_response())
     }
+}
+
+/// The project, with its events going into the feed.
+pub(crate) async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
+    let (sink, feed) = (feed.clone(), feed.clone());
+    let room = move || {
+        let feed = feed.clone();
+        async move { feed.room().await }.boxed()
+    };
+    let ctx = open(call, drop).await?.paced(move |event| sink.push(Item::Event(event)), room);
+    ctx.app().await?;
+    Ok(ctx)
 }
 
 fn line(item: Option<&Item>) -> Vec<u8> {
@@ -168,6 +180,6 @@ mod tests {
     async fn a_failure_before_the_first_line_is_the_answer() {
         let work = async { Err(because(Reason::NotFound, "there is no build 3")) };
         let refused = Feed::new(true).answer(work, KEEP_ALIVE).await.unwrap_err();
-        assert_eq!(problem(refused).reason, Reason::NotFound);
+        assert_eq!(refused.into_problem().reason, Reason::NotFound);
     }
 }

@@ -1,28 +1,13 @@
-//! The endpoints of apps. Each file declares its routes, with path, right and audit label, above their handlers.
+//! The endpoints of apps. Each feature's `api` module declares its operations above their handlers.
 //!
 //! A handler is the one place for a verb's checks, since the command line and the dashboard both call it.
 
-/// Gives a handler the signature of the contract: it fails as an operation does, and an endpoint with a problem.
-macro_rules! answers {
-    ($handler:path) => {
-        |call| futures::TryFutureExt::map_err($handler(call), bko_api::problem)
-    };
-    ($handler:path, socket) => {
-        |call, start, socket| futures::TryFutureExt::map_err($handler(call, start, socket), bko_api::problem)
-    };
-    ($handler:path, body) => {
-        |call, body| futures::TryFutureExt::map_err($handler(call, body), bko_api::problem)
-    };
-}
-
 use std::sync::{Arc, Mutex};
 
-use axum::http::Method;
-use bko_api::Right::{Change, View};
-use bko_api::{Call, Endpoint, Need, Route};
+use bko_api::{Call, Endpoint};
 use bko_runtime::lock;
 
-use super::wire::{Reported, Wait};
+use super::Reported;
 use crate::ops::{Event, Outcome};
 
 pub(crate) fn endpoints() -> Vec<Endpoint> {
@@ -33,14 +18,17 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         crate::import::api::stacks::endpoints,
         crate::import::api::templates::endpoints,
         crate::repositories::api::git::endpoints,
+        crate::deploy::api::requests::endpoints,
         crate::logs::api::streams::endpoints,
-        crate::routing::api::resources::endpoints,
+        crate::routing::api::hosts::endpoints,
+        crate::data::api::volumes::endpoints,
         crate::data::api::addons::endpoints,
         crate::data::api::data::endpoints,
         crate::logs::api::drains::endpoints,
         crate::monitoring::api::endpoints,
         crate::projects::api::views::endpoints,
         crate::processes::api::sockets::endpoints,
+        crate::data::api::sockets::endpoints,
         crate::repositories::api::credentials::endpoints,
         crate::repositories::api::connection::endpoints,
         crate::repositories::api::webhook::endpoints,
@@ -59,22 +47,6 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     files.into_iter().flat_map(|of_file| of_file()).collect()
 }
 
-/// For a project's viewers.
-pub(crate) fn read(path: &'static str, id: &'static str, summary: &'static str) -> Route {
-    Route::new(Method::GET, path, id, Need::Project(View), summary)
-}
-
-/// For its developers. `label` is for the audit trail.
-pub(crate) fn change(
-    method: Method,
-    path: &'static str,
-    id: &'static str,
-    label: &'static str,
-    summary: &'static str,
-) -> Route {
-    Route::new(method, path, id, Need::Project(Change), summary).audited_as(label)
-}
-
 /// What an operation reports while its one answer is made.
 #[derive(Default)]
 pub(crate) struct Events(Arc<Mutex<Vec<Event>>>);
@@ -90,10 +62,6 @@ impl Events {
     }
 }
 
-pub(crate) fn waits(call: &Call) -> Outcome<bool> {
-    Ok(call.query::<Wait>()?.wait)
-}
-
 /// A parameter of the path that numbers a build, a release or a rehearsal.
 pub(crate) fn number(call: &Call, name: &str) -> Outcome<u32> {
     let text = call.parameter(name);
@@ -107,7 +75,9 @@ pub(crate) fn number(call: &Call, name: &str) -> Outcome<u32> {
 
 #[cfg(test)]
 mod tests {
-    use bko_api::Right::ManagePlatform;
+    use axum::http::Method;
+    use bko_api::Right::{ManagePlatform, View};
+    use bko_api::{Need, Route};
 
     use super::*;
 

@@ -3,3 +3,5 @@
 pub(crate) mod addons;
 pub(crate) mod data;
 pub(crate) mod restore_points;
+pub(crate) mod sockets;
+pub(crate) mod volumes;

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::catalogue::{About, HOW_TO_SET, Template, TemplateList, check_name};
 use crate::cli::session::Cli;
 use crate::deploy::cli::file::NAMES;
+use crate::import::api::templates::{GET_TEMPLATE, LIST_TEMPLATES};
 use crate::import::summary::RootNeed;
 use crate::import::{self, Converted, Summary, choice};
 use crate::ops::{Outcome, refused, usage};
@@ -22,7 +23,7 @@ pub(crate) struct TemplatesArgs {
 }
 
 pub(crate) async fn list(cli: &Cli, args: TemplatesArgs) -> Outcome {
-    let call = cli.connect().await?.call("listTemplates")?;
+    let call = cli.connect().await?.call(LIST_TEMPLATES);
     let TemplateList { repository, mut templates, warnings } = call.send().await?;
     if repository.is_none() {
         return Err(refused("this installation has no catalogue of templates").hint(HOW_TO_SET));
@@ -45,7 +46,7 @@ pub(crate) async fn convert(cli: &Cli, template: &str, name: &str) -> Outcome<Co
     validate::name(name).map_err(|why| usage(why).hint(choice::of_name(name)))?;
     check_name(template).map_err(|why| usage(format!("--template: {why}")))?;
     let app = cli.connect().await?.open(name, cli.events())?;
-    let Template { files, .. } = app.call("getTemplate", &[template])?.send().await?;
+    let Template { files, .. } = app.call(GET_TEMPLATE, &[template]).send().await?;
     import::from_files(name, &files).map_err(|why| usage(format!("template {template}: {why}")))
 }
 

@@ -6,6 +6,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::cli::session::{Cli, cell};
+use crate::monitoring::api::{GET_APP_METRICS, GET_CAPACITY};
 use crate::ops::Outcome;
 
 /// Most letters of a sparkline.
@@ -22,10 +23,10 @@ pub(crate) struct MetricsArgs {
 
 pub(crate) async fn run(cli: &Cli, args: MetricsArgs) -> Outcome {
     if args.cluster {
-        let capacity = cli.connect().await?.capacity().await?;
+        let capacity = cli.connect().await?.call(GET_CAPACITY).send().await?;
         return cli.print(&capacity, &of_cluster(&capacity));
     }
-    let metrics = cli.open().await?.metrics(args.query).await?;
+    let metrics = cli.open().await?.call(GET_APP_METRICS, &[]).query(&args.query).send().await?;
     if metrics.usage.is_empty() {
         cli.say(
             "No instance has metrics yet. If one has been running for a minute, Prometheus cannot read its kubelet: \

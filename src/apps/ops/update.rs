@@ -78,7 +78,7 @@ mod tests {
             })
         };
         assert_eq!(wins_at(ATTEMPTS).await.unwrap(), ATTEMPTS);
-        let problem = bko_api::problem(wins_at(ATTEMPTS + 1).await.unwrap_err());
+        let problem = wins_at(ATTEMPTS + 1).await.unwrap_err().into_problem();
         assert_eq!(
             (problem.reason, &*problem.error),
             (Reason::Refused, "cannot write: other clients keep changing it at the same time")

@@ -1,51 +1,62 @@
 //! The previews of a project. Each of them is a project too, with all the other endpoints.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_api::need::{ADMIN, DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Reason, Right};
 use bko_apps_core::api::App;
 use bko_apps_core::validate;
 
 use super::ops as previews;
 use super::ops::data::{self, NewDataConsent, PreviewData};
 use super::ops::{PreviewApproval, PreviewSettings, PreviewVars, Previews};
+use crate::api::Reported;
 use crate::api::console::{Console, open, signed_in};
-use crate::api::routes::{Events, change, read};
-use crate::api::wire::Reported;
-use crate::deploy::wire::changes::ConfigChange;
+use crate::api::routes::Events;
+use crate::deploy::api::bodies::ConfigChange;
 use crate::ops::{Context, Outcome, because, usage};
 
+pub(crate) const LIST_PREVIEWS: Operation<(), (), Previews> =
+    Operation::get("/api/projects/{project}/previews", "listPreviews", VIEWER)
+        .summary("Lists the open pull requests with their previews.");
+pub(crate) const SET_PREVIEWS: Operation<(), PreviewSettings, Previews> =
+    Operation::patch("/api/projects/{project}/previews", "setPreviews", ADMIN)
+        .summary("Turns previews on or off, and sets their limits and their access.")
+        .audited_as("Change the settings of previews")
+        .versioned();
+pub(crate) const APPROVE_PREVIEW: Operation<(), PreviewApproval, Previews> =
+    Operation::post("/api/projects/{project}/previews/approvals", "approvePreview", DEVELOPER)
+        .summary("Allows one commit of a pull request to be built and run.")
+        .audited_as("Approve a commit for a preview")
+        .versioned();
+pub(crate) const LIST_PREVIEW_VARS: Operation<(), (), PreviewVars> =
+    Operation::get("/api/projects/{project}/previews/secrets", "listPreviewVars", VIEWER)
+        .summary("Lists the names of the config vars that previews get.");
+pub(crate) const CHANGE_PREVIEW_VARS: Operation<(), ConfigChange, Reported<PreviewVars>> =
+    Operation::put("/api/projects/{project}/previews/secrets", "changePreviewVars", DEVELOPER)
+        .summary("Sets and unsets the config vars that previews get.")
+        .audited_as("Change the config vars of previews")
+        .versioned();
+pub(crate) const LIST_PREVIEW_DATA: Operation<(), (), PreviewData> =
+    Operation::get("/api/projects/{project}/previews/data", "listPreviewData", VIEWER)
+        .summary("Lists the apps whose previews can use this app's data.");
+pub(crate) const ALLOW_PREVIEW_DATA: Operation<(), NewDataConsent, PreviewData> =
+    Operation::put("/api/projects/{project}/previews/data/{parent}", "allowPreviewData", ADMIN)
+        .summary("Lets an app's previews start with a scrubbed copy of a database. Requires a role in that app.")
+        .audited_as("Let previews begin with the app's data");
+pub(crate) const REVOKE_PREVIEW_DATA: Operation<(), (), PreviewData> =
+    Operation::delete("/api/projects/{project}/previews/data/{parent}", "revokePreviewData", ADMIN)
+        .summary("Stops copying data to an app's new previews.")
+        .audited_as("Give previews no more of the app's data");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects/{project}/previews";
-    const APPROVALS: &str = "/api/projects/{project}/previews/approvals";
-    const SECRETS: &str = "/api/projects/{project}/previews/secrets";
-    const DATA: &str = "/api/projects/{project}/previews/data";
-    const CONSENT: &str = "/api/projects/{project}/previews/data/{parent}";
-    let allows = "Lets an app's previews start with a scrubbed copy of a database. Requires a role in that app.";
-    let revokes = "Stops copying data to an app's new previews.";
-    let sets = "Turns previews on or off, and sets their limits and their access.";
-    let approves = "Allows one commit of a pull request to be built and run.";
-    let changes = "Sets and unsets the config vars that previews get.";
     vec![
-        read(ALL, "listPreviews", "Lists the open pull requests with their previews.").gives(answers!(list)),
-        Route::new(Method::PATCH, ALL, "setPreviews", Need::Project(Right::Manage), sets)
-            .audited_as("Change the settings of previews")
-            .versioned()
-            .takes(answers!(set, body)),
-        change(Method::POST, APPROVALS, "approvePreview", "Approve a commit for a preview", approves)
-            .versioned()
-            .takes(answers!(approve, body)),
-        read(SECRETS, "listPreviewVars", "Lists the names of the config vars that previews get.").gives(answers!(vars)),
-        change(Method::PUT, SECRETS, "changePreviewVars", "Change the config vars of previews", changes)
-            .versioned()
-            .takes(answers!(change_vars, body)),
-        read(DATA, "listPreviewData", "Lists the apps whose previews can use this app's data.")
-            .gives(answers!(consents)),
-        Route::new(Method::PUT, CONSENT, "allowPreviewData", Need::Project(Right::Manage), allows)
-            .audited_as("Let previews begin with the app's data")
-            .takes(answers!(allow, body)),
-        Route::new(Method::DELETE, CONSENT, "revokePreviewData", Need::Project(Right::Manage), revokes)
-            .audited_as("Give previews no more of the app's data")
-            .gives(answers!(revoke)),
+        LIST_PREVIEWS.serve(list),
+        SET_PREVIEWS.serve(set),
+        APPROVE_PREVIEW.serve(approve),
+        LIST_PREVIEW_VARS.serve(vars),
+        CHANGE_PREVIEW_VARS.serve(change_vars),
+        LIST_PREVIEW_DATA.serve(consents),
+        ALLOW_PREVIEW_DATA.serve(allow),
+        REVOKE_PREVIEW_DATA.serve(revoke),
     ]
 }
 

@@ -13,8 +13,9 @@ use self::data::DataVerb;
 use super::ops::{Preview, PreviewApproval, PreviewSettings, PreviewVars, Previews};
 use crate::api::Backend;
 use crate::cli::session::{Cli, cell};
-use crate::deploy::wire::changes::ConfigChange;
+use crate::deploy::api::bodies::ConfigChange;
 use crate::ops::Outcome;
+use crate::previews::api::{APPROVE_PREVIEW, CHANGE_PREVIEW_VARS, LIST_PREVIEW_VARS, LIST_PREVIEWS, SET_PREVIEWS};
 use crate::projects::cli::inspect::short;
 use crate::settings::cli::{assignments, removals};
 
@@ -96,25 +97,25 @@ enum VarVerb {
 
 pub(crate) async fn run(cli: &Cli, args: PreviewArgs) -> Outcome {
     let app = &cli.open().await?;
-    let set = |settings: PreviewSettings| app.call("setPreviews", &[]).map(|call| call.json(&settings));
+    let set = |settings: PreviewSettings| app.call(SET_PREVIEWS, &[]).json(&settings);
     let (call, done) = match args.verb.unwrap_or(PreviewVerb::List) {
-        PreviewVerb::List => (app.call("listPreviews", &[])?, None),
+        PreviewVerb::List => (app.call(LIST_PREVIEWS, &[]), None),
         PreviewVerb::On { max, ttl, access, sleep_after, data_from, no_data } => {
             let data_from = data_from.or(no_data.then(String::new));
-            (set(PreviewSettings { enabled: Some(true), max, ttl, access, sleep_after, data_from })?, None)
+            (set(PreviewSettings { enabled: Some(true), max, ttl, access, sleep_after, data_from }), None)
         }
         PreviewVerb::Off => {
             let done = format!("Previews of {} are off. Existing previews are removed with their data.", app.name());
-            (set(PreviewSettings { enabled: Some(false), ..PreviewSettings::default() })?, Some(done))
+            (set(PreviewSettings { enabled: Some(false), ..PreviewSettings::default() }), Some(done))
         }
         PreviewVerb::Approve { number, commit } => {
             let done = format!("Commit {} of pull request {number} is approved.", short(Some(&commit)));
-            (app.call("approvePreview", &[])?.json(&PreviewApproval { number, commit }), Some(done))
+            (app.call(APPROVE_PREVIEW, &[]).json(&PreviewApproval { number, commit }), Some(done))
         }
         PreviewVerb::Config { verb } => return configure(cli, app, verb.unwrap_or(VarVerb::List)).await,
         PreviewVerb::Data { verb } => return data::run(cli, app, verb.unwrap_or(DataVerb::List)).await,
     };
-    let all: Previews = call.send().await?;
+    let all = call.send().await?;
     cli.print(&all, &done.unwrap_or_else(|| text(app.name(), &all)))
 }
 
@@ -125,9 +126,9 @@ async fn configure(cli: &Cli, app: &Backend, verb: VarVerb) -> Outcome {
         VarVerb::Unset { names } => Some(removals(names)?),
     };
     let vars: PreviewVars = match changes {
-        None => app.call("listPreviewVars", &[])?.send().await?,
+        None => app.call(LIST_PREVIEW_VARS, &[]).send().await?,
         Some(changes) => {
-            app.reported(app.call("changePreviewVars", &[])?.json(&ConfigChange::new(changes, None))).await?
+            app.reported(app.call(CHANGE_PREVIEW_VARS, &[]).json(&ConfigChange::new(changes, None))).await?
         }
     };
     if vars.names.is_empty() && !cli.json {

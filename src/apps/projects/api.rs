@@ -1,5 +1,6 @@
 //! The endpoints of projects.
 
+pub(crate) mod bodies;
 pub(crate) mod health;
 pub(crate) mod kept;
 pub(crate) mod projects;

@@ -1,30 +1,39 @@
 //! The rehearsals of an app, and the acceptance of one that is held.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation};
 use bko_apps_core::api::Rehearsal;
 
 use super::ops::rehearsals;
 use super::view::RehearsalView;
 use crate::api::console::{open, snapshot};
-use crate::api::routes::{change, number, read};
+use crate::api::routes::number;
 use crate::deploy::ops::order::Submitted;
 use crate::ops::Outcome;
 use crate::projects::api::projects::{hide_values, may_see_values};
 
+pub(crate) const LIST_REHEARSALS: Operation<(), (), Vec<Rehearsal>> =
+    Operation::get("/api/projects/{project}/rehearsals", "listRehearsals", VIEWER)
+        .summary("Lists the stored rehearsals, newest first.");
+/// Returns one rehearsal, by its number.
+pub const GET_REHEARSAL: Operation<(), (), Rehearsal> =
+    Operation::get("/api/projects/{project}/rehearsals/{rehearsal}", "getRehearsal", VIEWER)
+        .summary("Returns one rehearsal with its findings.");
+const GET_REHEARSAL_REPORT: Operation<(), (), RehearsalView> =
+    Operation::get("/api/projects/{project}/rehearsals/{rehearsal}/report", "getRehearsalReport", VIEWER)
+        .summary("Returns a rehearsal's report as text.");
+pub(crate) const ACCEPT_REHEARSAL: Operation<(), (), Submitted> =
+    Operation::post("/api/projects/{project}/rehearsals/{rehearsal}/accept", "acceptRehearsal", DEVELOPER)
+        .summary("Accepts a held rehearsal, so that its release continues.")
+        .audited_as("Accept a held rehearsal")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects/{project}/rehearsals";
-    const ONE: &str = "/api/projects/{project}/rehearsals/{rehearsal}";
-    const REPORT: &str = "/api/projects/{project}/rehearsals/{rehearsal}/report";
-    const ACCEPT: &str = "/api/projects/{project}/rehearsals/{rehearsal}/accept";
-    let accepts = "Accepts a held rehearsal, so that its release continues.";
     vec![
-        read(ALL, "listRehearsals", "Lists the stored rehearsals, newest first.").gives(answers!(list)),
-        read(ONE, "getRehearsal", "Returns one rehearsal with its findings.").gives(answers!(get)),
-        read(REPORT, "getRehearsalReport", "Returns a rehearsal's report as text.").gives(answers!(report)),
-        change(Method::POST, ACCEPT, "acceptRehearsal", "Accept a held rehearsal", accepts)
-            .versioned()
-            .gives(answers!(accept)),
+        LIST_REHEARSALS.serve(list),
+        GET_REHEARSAL.serve(get),
+        GET_REHEARSAL_REPORT.serve(report),
+        ACCEPT_REHEARSAL.serve(accept),
     ]
 }
 

@@ -1,5 +1,5 @@
 //! The endpoints of routing.
 
+pub(crate) mod hosts;
 pub(crate) mod launcher;
 pub(crate) mod public_ports;
-pub(crate) mod resources;

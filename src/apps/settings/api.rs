@@ -1,7 +1,7 @@
 //! The settings of an app and of its process types, and config vars from the text of a `.env` file.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Right};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Right};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,10 +9,9 @@ use super::ops::app_settings::{self, EnvChange, SettingsChange};
 use super::ops::dotenv;
 use super::ops::process::{self, AppSettings, ProcessChange};
 use crate::api::console::open;
-use crate::api::routes::{change, read};
+use crate::deploy::api::bodies::check_text;
 use crate::deploy::api::changes::submit;
 use crate::deploy::ops::order::{Order, Submitted};
-use crate::deploy::wire::changes::check_text;
 use crate::ops::{Event, Outcome, usage};
 
 /// Config vars to set. It has no `Debug`, since it holds their values.
@@ -37,32 +36,43 @@ struct ImportedConfig {
     warnings: Vec<String>,
 }
 
+pub(crate) const GET_APP_SETTINGS: Operation<(), (), AppSettings> =
+    Operation::get("/api/projects/{project}/settings", "getAppSettings", VIEWER)
+        .summary("Returns the settings of an app and of each process type.");
+pub(crate) const CHANGE_APP_SETTINGS: Operation<(), SettingsChange, Submitted> =
+    Operation::patch("/api/projects/{project}/settings", "changeAppSettings", DEVELOPER)
+        .summary("Changes `build`, `rollout`, `allow` or `edge`.")
+        .audited_as("Change an app's settings")
+        .versioned();
+pub(crate) const CHANGE_ENV: Operation<(), EnvChange, Submitted> =
+    Operation::patch("/api/projects/{project}/env", "changeEnv", DEVELOPER)
+        .summary("Sets and unsets variables of `env` or of `build.env`.")
+        .audited_as("Change plain variables")
+        .versioned();
+pub(crate) const CHANGE_PROCESS: Operation<(), ProcessChange, Submitted> =
+    Operation::patch("/api/projects/{project}/processes/{process}", "changeProcess", DEVELOPER)
+        .summary("Changes a process type, or adds it.")
+        .audited_as("Change a process type")
+        .versioned();
+pub(crate) const RESET_PROCESS: Operation<(), (), Submitted> =
+    Operation::delete("/api/projects/{project}/processes/{process}", "resetProcess", DEVELOPER)
+        .summary("Resets the settings of a process type.")
+        .audited_as("Reset a process type")
+        .versioned();
+pub(crate) const IMPORT_CONFIG_VARS: Operation<(), ConfigImport, ImportedConfig> =
+    Operation::post("/api/projects/{project}/secrets/import", "importConfigVars", DEVELOPER)
+        .summary("Sets the config vars of a `.env` file, in one release.")
+        .audited_as("Import config vars")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const SETTINGS: &str = "/api/projects/{project}/settings";
-    const ENV: &str = "/api/projects/{project}/env";
-    const PROCESS: &str = "/api/projects/{project}/processes/{process}";
-    const IMPORT: &str = "/api/projects/{project}/secrets/import";
-    let write = |method, path, id, label, summary| change(method, path, id, label, summary).versioned();
-    let imports = "Sets the config vars of a `.env` file, in one release.";
-    let changes = "Changes `build`, `rollout`, `allow` or `edge`.";
-    let sets = "Sets and unsets variables of `env` or of `build.env`.";
     vec![
-        read(SETTINGS, "getAppSettings", "Returns the settings of an app and of each process type.")
-            .gives(answers!(settings)),
-        write(Method::PATCH, SETTINGS, "changeAppSettings", "Change an app's settings", changes)
-            .takes(answers!(change_settings, body)),
-        write(Method::PATCH, ENV, "changeEnv", "Change plain variables", sets).takes(answers!(change_env, body)),
-        write(Method::PATCH, PROCESS, "changeProcess", "Change a process type", "Changes a process type, or adds it.")
-            .takes(answers!(change_process, body)),
-        write(
-            Method::DELETE,
-            PROCESS,
-            "resetProcess",
-            "Reset a process type",
-            "Resets the settings of a process type.",
-        )
-        .gives(answers!(reset_process)),
-        write(Method::POST, IMPORT, "importConfigVars", "Import config vars", imports).takes(answers!(import, body)),
+        GET_APP_SETTINGS.serve(settings),
+        CHANGE_APP_SETTINGS.serve(change_settings),
+        CHANGE_ENV.serve(change_env),
+        CHANGE_PROCESS.serve(change_process),
+        RESET_PROCESS.serve(reset_process),
+        IMPORT_CONFIG_VARS.serve(import),
     ]
 }
 

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::ops::config::{self, Changes};
 use super::ops::dotenv;
 use crate::cli::session::Cli;
+use crate::deploy::api::changes::LIST_CONFIG_VARS;
 use crate::deploy::cli::file;
 use crate::deploy::cli::follow::ChangeArgs;
 use crate::deploy::ops::hidden::Listing;
@@ -96,8 +97,8 @@ fn assignment(pair: &str) -> Result<(&str, &str), String> {
 
 async fn list(cli: &Cli) -> Outcome {
     let app = cli.open().await?;
-    let Listing { version, names, hidden } = app.call("listConfigVars", &[])?.send().await?;
-    // An earlier console or Role knows no add-ons, and that must not fail this verb.
+    let Listing { version, names, hidden } = app.call(LIST_CONFIG_VARS, &[]).send().await?;
+    // A kubeconfig's Role may not allow reading add-ons, and that must not fail this verb.
     let addons = app.addons().await.unwrap_or_default();
     // They are no config vars, so a script that reads the names must not get them.
     for one in addons.iter().filter(|one| one.attached) {

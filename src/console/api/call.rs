@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::Query;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
-use bko_base::error::Failure;
-use serde::de::DeserializeOwned;
 
 use crate::{Caller, Outcome, Problem, Reason};
 
@@ -53,20 +50,6 @@ impl Call {
         let text = String::from_utf8_lossy(self.headers.get(header::IF_MATCH)?.as_bytes());
         Some(text.trim().trim_start_matches("W/").trim_matches('"').to_owned()).filter(|version| version != "*")
     }
-
-    /// The query.
-    ///
-    /// # Errors
-    /// When it is not of this type.
-    pub fn query<T: DeserializeOwned>(&self) -> Outcome<T> {
-        let read = Query::try_from_uri(&self.uri).map(|Query(query)| query);
-        read.map_err(|error| Problem::new(Reason::Invalid, error.body_text()))
-    }
-}
-
-/// An operation's failure as an endpoint gives it.
-pub fn problem(failure: Failure) -> Problem {
-    failure.into_problem()
 }
 
 /// The answer that tells of a problem.

@@ -1,11 +1,15 @@
 //! The contract between the API and a family. It names none.
 //!
-//! A family gives the console a [`Part`], whose [`Endpoint`]s call its operations. The console knows the caller, checks
-//! the right that an endpoint needs, holds the limits and writes the audit trail. So a handler does none of that.
+//! A family declares each [`Operation`] as a constant, binds a handler to it, and gives the console the resulting
+//! [`Endpoint`]s in a [`Part`]. The console identifies the caller, checks the right that an operation needs, enforces the
+//! limits and writes the audit trail, so a handler does none of that. [`console`] declares the console's own operations.
 
 mod call;
+pub mod console;
 mod endpoint;
-mod need;
+pub mod handler;
+pub mod need;
+mod operation;
 mod part;
 mod room;
 pub mod socket;
@@ -13,9 +17,10 @@ pub mod socket;
 pub use bko_api_core::lifetime::{Incarnation, Inventory};
 pub use bko_api_core::problem::{Problem, Reason};
 pub use bko_api_core::rights::{Caller, Right};
-pub use call::{Call, LONGEST_BODY, problem, refusal};
-pub use endpoint::{Answer, Content, Endpoint, Handler, Route, Schema};
+pub use call::{Call, LONGEST_BODY, refusal};
+pub use endpoint::{Content, Endpoint, Route, Schema};
 pub use need::{Need, authorise, inheriting};
+pub use operation::{Download, Lines, Operation, Upload, WebSocket};
 pub use part::{Folder, Host, Part, Projects, Running, Site, Sites};
 pub use room::{Place, Room};
 

@@ -17,7 +17,24 @@ pub enum Need {
     Platform(Right),
 }
 
-/// It does not ask whether the project exists, so a refusal tells nothing of that.
+/// No sign-in is needed.
+pub const ANYBODY: Need = Need::Nothing;
+/// Every caller who is signed in.
+pub const SIGNED_IN: Need = Need::SignIn;
+/// At least a viewer of the path's project.
+pub const VIEWER: Need = Need::Project(Right::View);
+/// At least a developer of the path's project.
+pub const DEVELOPER: Need = Need::Project(Right::Change);
+/// At least an admin of the path's project.
+pub const ADMIN: Need = Need::Project(Right::Manage);
+/// At least a viewer of the whole platform.
+pub const PLATFORM_VIEWER: Need = Need::Platform(Right::ViewPlatform);
+/// At least an admin of the whole platform.
+pub const PLATFORM_ADMIN: Need = Need::Platform(Right::ManagePlatform);
+/// An owner of the platform.
+pub const OWNER: Need = Need::Platform(Right::ManageOwners);
+
+/// Checks that the caller has the right. It does not ask whether the project exists, so a refusal does not reveal that.
 ///
 /// # Errors
 /// When the caller lacks the right.

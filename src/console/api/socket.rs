@@ -195,7 +195,7 @@ where
     F: Future<Output = Outcome<O>>,
 {
     let start = match from.recv().await {
-        Some(Message::Control(Control::Start(start))) => crate::endpoint::typed(start),
+        Some(Message::Control(Control::Start(start))) => crate::handler::typed(start),
         _ => Err(Problem::new(Reason::Invalid, "expected {\"start\": {…}} as the first message")),
     };
     let ((chunks, input), (events, mut reported)) = (mpsc::channel(1), mpsc::unbounded_channel());

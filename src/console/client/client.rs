@@ -3,24 +3,22 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use bko_api::Operation;
 use bko_api_core::problem::{Problem, Reason};
 use bko_engine::cli::exit::Failure;
 use bko_runtime::http_client::{self, Proxy, USER_AGENT, read_bounded, tls};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use reqwest::header::{self, CONTENT_LENGTH, CONTENT_TYPE, IF_MATCH};
+use reqwest::header::{self, CONTENT_TYPE};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Version};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 
 use crate::address::Address;
 use crate::error::{cut, failed, failure, foreign, is_temporary, reason, silent, unreached, unreadable, usage};
-use crate::{Outcome, Session, lines};
+use crate::{Outcome, Request, Session, Transport, lines};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Between the attempts of a read. They outlast the replacement of one replica.
 const PAUSES: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1800)];
 /// In bytes.
@@ -55,7 +53,7 @@ impl Client {
         Ok(Self { http, sign_in: format!("sign in with `bko-install login {address}`"), address, token: None })
     }
 
-    /// The same with a credential.
+    /// This client with a credential.
     ///
     /// # Errors
     /// When no token looks like that.
@@ -67,7 +65,7 @@ impl Client {
         Ok(Self { token: Some(token.into()), ..self })
     }
 
-    /// The same with another hint for a credential that is refused.
+    /// This client with another hint for a credential that is refused.
     pub(crate) fn with_hint(self, hint: &str) -> Self {
         Self { sign_in: hint.into(), ..self }
     }
@@ -77,35 +75,19 @@ impl Client {
         &self.address
     }
 
-    /// Begins a request for the path below `/api` that has these segments, such as `["projects", name, "logs"]`.
-    pub fn request(&self, method: Method, path: &[&str]) -> Request<'_> {
+    /// Begins a call. `parameters` are those of the operation's path, in their order.
+    pub fn call<Q, B, A>(&self, operation: Operation<Q, B, A>, parameters: &[&str]) -> Request<Q, B, A> {
+        Transport::Http(self.clone()).call(operation, parameters)
+    }
+
+    /// Begins an HTTP request for the path below `/api` that has these segments.
+    pub(crate) fn request(&self, method: Method, path: &[&str], timeout: Duration) -> Outcome<HttpRequest<'_>> {
         let is_read = method.is_safe();
-        let http = self.address.api(path).map(|url| self.http.request(method, url));
-        let request = Request { client: self, http, is_read, timeout: ANSWER_TIMEOUT };
-        match &self.token {
-            Some(token) => request.with(|http| http.bearer_auth(token)),
-            None => request,
+        let mut http = self.http.request(method, self.address.api(path).map_err(usage)?);
+        if let Some(token) = &self.token {
+            http = http.bearer_auth(token);
         }
-    }
-
-    /// Begins a read. It is tried again while the console is away, which no change is.
-    pub fn get(&self, path: &[&str]) -> Request<'_> {
-        self.request(Method::GET, path)
-    }
-
-    /// Begins a POST.
-    pub fn post(&self, path: &[&str]) -> Request<'_> {
-        self.request(Method::POST, path)
-    }
-
-    /// Begins a PUT.
-    pub fn put(&self, path: &[&str]) -> Request<'_> {
-        self.request(Method::PUT, path)
-    }
-
-    /// Begins a DELETE.
-    pub fn delete(&self, path: &[&str]) -> Request<'_> {
-        self.request(Method::DELETE, path)
+        Ok(HttpRequest { client: self, http, is_read, timeout })
     }
 
     /// A success of this type of content, or without one the upgrade to a WebSocket.
@@ -138,63 +120,28 @@ impl Client {
     }
 }
 
-/// A request that has not been sent.
-#[must_use]
-pub struct Request<'a> {
+/// An HTTP request that has not been sent.
+pub(crate) struct HttpRequest<'a> {
     client: &'a Client,
-    http: Result<RequestBuilder, String>,
+    http: RequestBuilder,
+    /// Only a read is tried again.
     is_read: bool,
     timeout: Duration,
 }
 
-impl Request<'_> {
-    fn with(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
-        Self { http: self.http.map(change), ..self }
-    }
-
-    /// Adds to the query.
-    pub fn query(self, query: &impl Serialize) -> Self {
-        self.with(|http| http.query(query))
-    }
-
-    /// Sets a body of JSON.
-    pub fn json(self, body: &impl Serialize) -> Self {
-        self.with(|http| http.json(body))
-    }
-
-    /// Sets a body that is read as it is sent. It may take an hour.
-    pub fn upload(self, length: u64, body: reqwest::Body) -> Self {
-        let sized = self.with(|http| http.header(CONTENT_LENGTH, length));
-        sized.with(|http| http.header(CONTENT_TYPE, "application/octet-stream").body(body)).timeout(UPLOAD_TIMEOUT)
-    }
-
-    /// Has the write refused, unless its object still has this version.
-    pub fn version(self, version: Option<&str>) -> Self {
-        match version {
-            Some(version) => self.with(|http| http.header(IF_MATCH, format!("\"{version}\""))),
-            None => self,
-        }
-    }
-
-    /// How long the answer, or the start of a stream, may take instead of a minute.
-    pub fn timeout(self, timeout: Duration) -> Self {
-        Self { timeout, ..self }
+impl HttpRequest<'_> {
+    pub(crate) fn with(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
+        Self { http: change(self.http), ..self }
     }
 
     /// Sends it, and reads an answer of JSON.
-    ///
-    /// # Errors
-    /// The console's problem, or why there is no answer of the console.
-    pub async fn send<T: DeserializeOwned>(self) -> Outcome<T> {
+    pub(crate) async fn send<T: DeserializeOwned>(self) -> Outcome<T> {
         let client = self.client;
         self.attempts(|http| client.json(http)).await
     }
 
     /// Sends it, and reads an answer of NDJSON. A stream that is cut ends with a failure that [`is_temporary`].
-    ///
-    /// # Errors
-    /// As for [`Self::send`].
-    pub async fn lines<T: DeserializeOwned + Send + 'static>(self) -> Outcome<BoxStream<'static, Outcome<T>>> {
+    pub(crate) async fn lines<T: DeserializeOwned + Send + 'static>(self) -> Outcome<BoxStream<'static, Outcome<T>>> {
         let client = self.client;
         let response = self.attempts(|http| client.exchange(http, Some("application/x-ndjson"))).await?;
         let address = client.address.clone();
@@ -203,7 +150,7 @@ impl Request<'_> {
     }
 
     /// Sends it as the handshake of a WebSocket.
-    pub(crate) async fn connect(self) -> Outcome<Session> {
+    pub(crate) async fn connect<T>(self) -> Outcome<Session<T>> {
         let client = self.client;
         let request = self.with(|http| {
             let http = http.version(Version::HTTP_11).header(header::CONNECTION, "upgrade");
@@ -216,7 +163,7 @@ impl Request<'_> {
     }
 
     async fn attempts<T, F: Future<Output = Outcome<T>>>(self, attempt: impl Fn(RequestBuilder) -> F) -> Outcome<T> {
-        let (http, address, timeout) = (self.http.map_err(usage)?, &self.client.address, self.timeout);
+        let (http, address, timeout) = (self.http, &self.client.address, self.timeout);
         let timed = |http| tokio::time::timeout(timeout, attempt(http));
         for pause in PAUSES {
             let Some(copy) = http.try_clone().filter(|_| self.is_read) else { break };

@@ -6,8 +6,8 @@
 //! | | |
 //! |---|---|
 //! | [`Address`] | where a credential may be sent |
-//! | [`Client`], [`Request`] | calls, uploads and streams |
-//! | [`Transport`], [`Operation`] | the call of an endpoint, at a console or in this process |
+//! | [`Client`] | HTTP requests to one console |
+//! | [`Transport`], [`Request`] | the call of an operation, at a console or in this process |
 //! | [`Session`] | an operation in which bytes flow both ways |
 //! | [`failure`], [`reason`], [`is_temporary`] | what went wrong |
 //! | [`find`] | which console, and as whom |
@@ -18,7 +18,7 @@ mod address;
 mod client;
 mod error;
 mod lines;
-mod operation;
+mod request;
 mod saved;
 mod session;
 mod verbs;
@@ -26,9 +26,9 @@ mod verbs;
 use bko_engine::cli::exit::Failure;
 
 pub use address::Address;
-pub use client::{Client, Request};
+pub use client::Client;
 pub use error::{failure, is_temporary, reason};
-pub use operation::{Operation, Transport};
+pub use request::{Request, Transport};
 pub use saved::find;
 pub use session::{Received, Session, SessionInput};
 pub use verbs::{ClusterVerb, Invocation, VERBS, Verb, browse, has_owner, owner_link, read_secret};

@@ -1,5 +1,6 @@
 //! The client's end of a socket, such as a shell. IO: a WebSocket, or what the handler does.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -18,13 +19,14 @@ use crate::error::{cut, failed, failure, unreadable};
 /// The console pings several times in this.
 const SILENCE: Duration = Duration::from_secs(90);
 
-/// An operation that is under way. To drop it ends it.
-pub struct Session {
+/// An operation that is under way, with the result `T`. Dropping it ends the operation.
+pub struct Session<T> {
     link: Link,
     /// The handler, where it runs in this process.
     handler: Option<JoinHandle<()>>,
     /// Who answers, for errors.
     peer: String,
+    result: PhantomData<T>,
 }
 
 /// What an operation has sent. `T` is its result.
@@ -62,15 +64,15 @@ impl SessionInput {
     }
 }
 
-impl Session {
+impl<T> Session<T> {
     pub(crate) fn in_process(Conversation { link, work }: Conversation) -> Self {
-        Self { link, handler: Some(tokio::spawn(work)), peer: "this process".into() }
+        Self { link, handler: Some(tokio::spawn(work)), peer: "this process".into(), result: PhantomData }
     }
 
     pub(crate) fn over(connection: reqwest::Upgraded, peer: String) -> Self {
         let (link, own) = Link::pair();
         tokio::spawn(relay(connection, own));
-        Self { link, handler: None, peer }
+        Self { link, handler: None, peer, result: PhantomData }
     }
 
     pub(crate) async fn started(self, start: Value) -> Outcome<Self> {
@@ -87,7 +89,10 @@ impl Session {
     ///
     /// # Errors
     /// Its problem, or that the connection was cut.
-    pub async fn next<T: DeserializeOwned>(&mut self) -> Outcome<Received<T>> {
+    pub async fn next(&mut self) -> Outcome<Received<T>>
+    where
+        T: DeserializeOwned,
+    {
         match self.link.from.recv().await {
             Some(Message::Output(bytes)) => Ok(Received::Output(bytes)),
             Some(Message::Errors(bytes)) => Ok(Received::Errors(bytes)),

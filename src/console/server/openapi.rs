@@ -77,13 +77,14 @@ fn error(status: u16, when: &str, problem: &Value) -> Value {
     answer
 }
 
-fn operation(tag: &str, Endpoint { route, request, response, .. }: &Endpoint, schemas: &mut SchemaGenerator) -> Value {
+fn operation(tag: &str, endpoint: &Endpoint, schemas: &mut SchemaGenerator) -> Value {
+    let Endpoint { route, request, response, .. } = endpoint;
     let mut operation =
         json!({"operationId": route.id, "summary": route.summary, "tags": [tag], "x-need": need(route.need)});
     if route.need == Need::Nothing {
         operation["security"] = json!([]);
     }
-    let parameters = parameters(route, schemas);
+    let parameters = parameters(endpoint, schemas);
     if !parameters.is_empty() {
         operation["parameters"] = parameters.into();
     }
@@ -149,7 +150,7 @@ fn may_be_empty(content: &Value, schemas: &SchemaGenerator) -> bool {
     schema["type"] == "object" && schema["required"].is_null()
 }
 
-fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {
+fn parameters(Endpoint { route, query, .. }: &Endpoint, schemas: &mut SchemaGenerator) -> Vec<Value> {
     let names = route.path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
     let mut parameters = Vec::from_iter(names.map(|name| {
         let schema = match name {
@@ -158,7 +159,7 @@ fn parameters(route: &Route, schemas: &mut SchemaGenerator) -> Vec<Value> {
         };
         json!({"name": name, "in": "path", "required": true, "schema": schema})
     }));
-    let query = route.query.map(|query| query(schemas).to_value()).unwrap_or_default();
+    let query = query(schemas).to_value();
     for (name, schema) in query["properties"].as_object().into_iter().flatten() {
         let is_required = query["required"].as_array().is_some_and(|names| names.contains(&json!(name)));
         parameters.push(json!({"name": name, "in": "query", "required": is_required, "schema": never_null(schema)}));
@@ -188,7 +189,8 @@ fn never_null(schema: &Value) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use bko_api::{Call, Right};
+    use bko_api::need::DEVELOPER;
+    use bko_api::{Call, Operation, Outcome};
     use schemars::JsonSchema;
     use serde::{Deserialize, Serialize};
 
@@ -201,8 +203,8 @@ mod tests {
 
     #[test]
     fn an_operation_states_its_need_its_parameters_and_its_errors() {
-        let route = Route::new(Method::PUT, "/api/{project}/{part}", "put", Need::Project(Right::Change), "Puts.");
-        let endpoint = route.with_query::<Page>().versioned().takes(|_: Call, page: Page| async { Ok(page) });
+        let operation = Operation::<Page, Page, Page>::put("/api/{project}/{part}", "put", DEVELOPER).versioned();
+        let endpoint = operation.serve(|_: Call, _: Page, page: Page| async { Outcome::Ok(page) });
         let document = document([("test", &endpoint)]);
         let put = &document["paths"]["/api/{project}/{part}"]["put"];
         let names = put["parameters"].as_array().unwrap().iter().map(|it| it["name"].as_str().unwrap());

@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn self_service_admits_the_creators_to_nothing_but_a_new_project() {
-        let other = Route::new(Method::POST, "/api/a", "a", Need::Platform(Right::ManagePlatform), "");
+        let other = Route::new(Method::POST, "/api/a", "a", Need::Platform(Right::ManagePlatform));
         let create = Route { begins_project: true, ..other.clone() };
         let caller = |team: &str, most: Option<Role>| Caller {
             teams: vec![team.into()],

@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_preview_is_audited_only_if_it_is_refused() {
-        let route = |path| Route::new(Method::POST, path, "", Need::SignIn, "");
+        let route = |path| Route::new(Method::POST, path, "", Need::SignIn);
         assert!(is_audited(&route("/api/a"), None) && !is_audited(&route("/api/a/check"), None));
         assert!(is_audited(&route("/api/a/check"), Some(Reason::Forbidden)));
     }

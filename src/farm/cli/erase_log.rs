@@ -4,7 +4,7 @@ use bko_base::error::{failed, usage};
 use bko_base::printable::printable;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Global, OutputArgs, block_on, report};
-use bko_farm_dashboard::{Erased, LONGEST_REASON};
+use bko_farm_dashboard::{ERASE_FARM_BUILD_LOG, EraseRequest, Erased, LONGEST_REASON};
 use clap::Args;
 use serde_json::json;
 
@@ -70,7 +70,7 @@ async fn erase(EraseLogArgs { build, reason, state, .. }: &EraseLogArgs, global:
         failed("no farm is running on this host, and you are not signed in to a console")
             .hint(format!("pass the state folder of `up` with --state-dir; for a cluster, {sign_in}"))
     })?;
-    console.post(&["farm", "builds", build, "log", "erase"]).json(&json!({"because": reason})).send().await
+    console.call(ERASE_FARM_BUILD_LOG, &[build]).json(&EraseRequest { because: reason.clone() }).send().await
 }
 
 #[cfg(test)]

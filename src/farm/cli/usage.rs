@@ -10,7 +10,7 @@ use bko_base::printable;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, report};
 use bko_farm_core::key::Repo;
-use bko_farm_dashboard::usage_csv;
+use bko_farm_dashboard::{GET_FARM_USAGE, usage_csv};
 use bko_farm_history_core::usage::{Month, Usage, UsageQuery};
 use clap::Args;
 
@@ -97,7 +97,7 @@ async fn ask(args: &UsageArgs, global: &Global) -> Result<Usage, Failure> {
     }
     let names_cluster = global.kubeconfig.is_some() || global.context.is_some();
     if !names_cluster && let Some(console) = bko_api_client::find()? {
-        return console.get(&["farm", "usage"]).query(&query).send().await;
+        return console.call(GET_FARM_USAGE, &[]).query(&query).send().await;
     }
     let what = if args.cluster {
         "no build farm found: no console is used, and no cluster is reachable"

@@ -1,6 +1,7 @@
 //! What an administrator does to a project. IO: the backend, which keeps its own gates.
 
-use bko_api::{Call, Outcome, Problem, Reason};
+use bko_api::need::PLATFORM_ADMIN;
+use bko_api::{Call, Operation, Outcome, Problem, Reason};
 use bko_base::printable;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,31 +12,37 @@ use crate::backend::{Act, Acted, State};
 pub const LONGEST_REASON: usize = 200;
 
 /// An act on a project of the farm.
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "FarmActRequest")]
-pub(crate) struct Request {
+pub struct ActRequest {
     /// One of the project's `acts`.
-    act: Act,
+    pub act: Act,
     /// Why, in at most 200 characters. The audit trail keeps it.
-    because: String,
+    pub because: String,
 }
 
 /// An act that was done.
-#[derive(Serialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "FarmActDone")]
-pub(crate) struct Done {
+pub struct ActDone {
     /// Which.
-    act: Act,
+    pub act: Act,
     /// Why, as the audit trail has it.
-    because: String,
+    pub because: String,
     /// What became of it.
-    message: String,
+    pub message: String,
     /// In a cluster, names the deletion that `prune` or `remove` has begun, for `getFarmRequest`.
-    handle: Option<String>,
+    pub handle: Option<String>,
 }
 
-pub(crate) async fn act(call: Call, Request { act, because }: Request) -> Outcome<Done> {
+/// Runs an [`Act`] on a project.
+pub const ACT_ON_FARM_PROJECT: Operation<(), ActRequest, ActDone> =
+    Operation::post("/api/farm/projects/{key}/acts", "actOnFarmProject", PLATFORM_ADMIN)
+        .summary("Runs an action on a project of the farm, with a reason.")
+        .audited_as("Act on a build daemon");
+
+pub(crate) async fn act(call: Call, ActRequest { act, because }: ActRequest) -> Outcome<ActDone> {
     let (state, because) = (call.state::<State>()?, reason(&because)?);
     let project = state.project(call.parameter("key")).await?.summary;
     if !state.0.accepts(&project, act) {
@@ -45,7 +52,7 @@ pub(crate) async fn act(call: Call, Request { act, because }: Request) -> Outcom
     // One host has no audit trail but its log.
     tracing::info!(project.key = project.key, ?act, because, "an administrator acts on a project");
     let Acted { message, handle } = state.0.act_with_handle(&project, act).await?;
-    Ok(Done { act, because, message, handle })
+    Ok(ActDone { act, because, message, handle })
 }
 
 pub(crate) fn reason(given: &str) -> Outcome<String> {

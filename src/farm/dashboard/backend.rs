@@ -83,7 +83,7 @@ fn only_in_a_cluster() -> Problem {
 }
 
 /// What has become of an act.
-#[derive(Debug, Deserialize)]
+#[derive(Debug)]
 pub struct Acted {
     /// A sentence for people.
     pub message: String,

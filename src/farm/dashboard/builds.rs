@@ -2,7 +2,8 @@
 #![expect(clippy::disallowed_methods, reason = "`hours` counts back from now")]
 
 use axum::response::Response;
-use bko_api::{Call, Outcome, Problem};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Download, Lines, Operation, Outcome, Problem};
 use bko_farm_history_core::answer::{BuildList, BuildRow};
 use bko_farm_history_core::question::{Builds, MOST_BUILDS, Question};
 use bko_farm_history_core::report::Status;
@@ -49,25 +50,36 @@ impl Filter {
     }
 }
 
-pub(crate) async fn list(call: Call) -> Outcome<BuildList> {
-    let question = call.query::<Filter>()?.question(Timestamp::now());
+pub(crate) const LIST_FARM_BUILDS: Operation<Filter, (), BuildList> =
+    Operation::get("/api/farm/builds", "listFarmBuilds", PLATFORM_VIEWER)
+        .summary("Lists the farm's builds, 100 on a page.");
+pub(crate) const EXPORT_FARM_BUILDS: Operation<Filter, (), Download> =
+    Operation::get("/api/farm/builds.csv", "exportFarmBuilds", PLATFORM_VIEWER)
+        .summary("Returns all matching builds as CSV.");
+pub(crate) const STREAM_FARM_BUILDS: Operation<Filter, (), Lines<BuildRow>> =
+    Operation::get("/api/farm/builds.ndjson", "streamFarmBuilds", PLATFORM_VIEWER)
+        .summary("Returns all matching builds, one per line.");
+
+pub(crate) async fn list(call: Call, filter: Filter) -> Outcome<BuildList> {
+    let question = filter.question(Timestamp::now());
     call.state::<State>()?.ask(Question::Builds(question)).await
 }
 
-pub(crate) async fn as_csv(call: Call) -> Outcome<Response> {
-    let parts = all(&call)?.enumerate().map(|(at, rows)| {
+pub(crate) async fn as_csv(call: Call, filter: Filter) -> Outcome<Response> {
+    let parts = all(&call, filter)?.enumerate().map(|(at, rows)| {
         let head = if at == 0 { csv::HEAD } else { "" };
         Ok(rows?.iter().fold(head.to_owned(), |text, row| text + &csv::line(row)))
     });
     download::answer(csv::MEDIA, "builds.csv", parts).await
 }
 
-pub(crate) async fn as_lines(call: Call) -> Outcome<Response> {
-    download::answer(download::NDJSON, "builds.ndjson", all(&call)?.map_ok(|rows| download::json_lines(&rows))).await
+pub(crate) async fn as_lines(call: Call, filter: Filter) -> Outcome<Response> {
+    download::answer(download::NDJSON, "builds.ndjson", all(&call, filter)?.map_ok(|rows| download::json_lines(&rows)))
+        .await
 }
 
-fn all(call: &Call) -> Outcome<impl Stream<Item = Outcome<Vec<BuildRow>>> + use<>> {
-    let first = Builds { limit: Some(MOST_BUILDS), ..call.query::<Filter>()?.question(Timestamp::now()) };
+fn all(call: &Call, filter: Filter) -> Outcome<impl Stream<Item = Outcome<Vec<BuildRow>>> + use<>> {
+    let first = Builds { limit: Some(MOST_BUILDS), ..filter.question(Timestamp::now()) };
     Ok(stream::try_unfold(Some((call.state::<State>()?, first)), |next| async move {
         let Some((state, question)) = next else { return Ok::<_, Problem>(None) };
         let BuildList { rows, next, .. } = state.ask(Question::Builds(question.clone())).await?;

@@ -1,6 +1,7 @@
 //! The log of a project's daemon: its end for a page, or all of it as a stream. IO: the backend.
 
-use bko_api::{Call, Outcome, Problem};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Lines, Operation, Outcome, Problem};
 use bko_base::printable::clip;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
@@ -56,8 +57,15 @@ pub(crate) struct LogEnd {
     note: Option<String>,
 }
 
-pub(crate) async fn stream(call: Call) -> Outcome<DaemonLog> {
-    let query = call.query()?;
+pub(crate) const GET_FARM_DAEMON_LOG: Operation<(), (), LogEnd> =
+    Operation::get("/api/farm/projects/{key}/log", "getFarmDaemonLog", PLATFORM_VIEWER)
+        .summary("Returns the last 500 lines of a daemon's log.");
+/// Streams a daemon's log.
+pub const STREAM_FARM_DAEMON_LOG: Operation<DaemonLogQuery, (), Lines<DaemonLogItem>> =
+    Operation::get("/api/farm/projects/{key}/log.ndjson", "streamFarmDaemonLog", PLATFORM_VIEWER)
+        .summary("Returns or follows a daemon's log.");
+
+pub(crate) async fn stream(call: Call, query: DaemonLogQuery) -> Outcome<DaemonLog> {
     open(&call, query).await
 }
 

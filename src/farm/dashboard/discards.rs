@@ -3,18 +3,20 @@
 
 use std::time::Duration;
 
-use bko_api::{Call, Outcome, Problem, Reason};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Operation, Outcome, Problem, Reason};
 use bko_base::dns;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::backend::State;
 
-#[derive(Deserialize, JsonSchema)]
+/// Which projects count as unused.
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct UnusedQuery {
+pub struct UnusedQuery {
     /// For how long a project has not been used, at least.
-    seconds: u64,
+    pub seconds: u64,
 }
 
 /// The keys of the projects that have not been used for some time, without forks, clones and emptied caches.
@@ -52,8 +54,17 @@ pub enum DiscardState {
     Dropped,
 }
 
-pub(crate) async fn unused(call: Call) -> Outcome<UnusedProjects> {
-    let (state, UnusedQuery { seconds }) = (call.state::<State>()?, call.query()?);
+/// Returns the progress of a deletion.
+pub const GET_FARM_REQUEST: Operation<(), (), DiscardProgress> =
+    Operation::get("/api/farm/projects/{key}/requests/{handle}", "getFarmRequest", PLATFORM_VIEWER)
+        .summary("Shows how far the deletion of a cache or a project in a cluster has come.");
+/// Lists the unused projects.
+pub const LIST_UNUSED_FARM_PROJECTS: Operation<UnusedQuery, (), UnusedProjects> =
+    Operation::get("/api/farm/unused", "listUnusedFarmProjects", PLATFORM_VIEWER)
+        .summary("Lists the projects of a cluster that are not used any more.");
+
+pub(crate) async fn unused(call: Call, UnusedQuery { seconds }: UnusedQuery) -> Outcome<UnusedProjects> {
+    let state = call.state::<State>()?;
     state.0.unused(Duration::from_secs(seconds)).await
 }
 

@@ -1,6 +1,7 @@
 //! An administrator erases the log of a build. IO: the history, and the backend, which wakes that build's daemon.
 
-use bko_api::{Call, Outcome, Problem, Reason};
+use bko_api::need::PLATFORM_ADMIN;
+use bko_api::{Call, Operation, Outcome, Problem, Reason};
 use bko_farm_core::provisioner::project::Phase;
 use bko_farm_history_core::answer::{Found, Window};
 use bko_farm_history_core::question::{Log, Question};
@@ -11,12 +12,12 @@ use crate::backend::{Act, State};
 use crate::{acts, one_build};
 
 /// The erasure of a log.
-#[derive(Deserialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "FarmEraseRequest")]
-pub(crate) struct Request {
+pub struct EraseRequest {
     /// Why, in at most 200 characters. The audit trail keeps it.
-    because: String,
+    pub because: String,
 }
 
 /// Logs that were erased.
@@ -31,7 +32,13 @@ pub struct Erased {
     pub message: String,
 }
 
-pub(crate) async fn erase(call: Call, Request { because }: Request) -> Outcome<Erased> {
+/// Erases a build's log.
+pub const ERASE_FARM_BUILD_LOG: Operation<(), EraseRequest, Erased> =
+    Operation::post("/api/farm/builds/{build}/log/erase", "eraseFarmBuildLog", PLATFORM_ADMIN)
+        .summary("Permanently erases a build's log, with a reason.")
+        .audited_as("Erase a build's log");
+
+pub(crate) async fn erase(call: Call, EraseRequest { because }: EraseRequest) -> Outcome<Erased> {
     erase_log(&*call.state::<State>()?, call.parameter("build"), &because).await
 }
 

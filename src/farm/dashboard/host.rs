@@ -1,7 +1,7 @@
 //! The page of a farm that runs on one host, where there is no installation to show.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Folder, Need, Outcome, Right, Route};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Endpoint, Folder, Operation, Outcome};
 use include_dir::include_dir;
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -52,10 +52,12 @@ pub struct HostCertificate {
     pub expires: Timestamp,
 }
 
+const GET_FARM_HOST: Operation<(), (), ThisHost> =
+    Operation::get("/api/farm/host", "getFarmHost", PLATFORM_VIEWER).summary("Shows the host that the farm runs on.");
+
 /// The operations that only `up` serves.
 pub fn endpoints() -> Vec<Endpoint> {
-    let (need, summary) = (Need::Platform(Right::ViewPlatform), "Shows the host that the farm runs on.");
-    vec![Route::new(Method::GET, "/api/farm/host", "getFarmHost", need, summary).gives(show)]
+    vec![GET_FARM_HOST.serve(show)]
 }
 
 async fn show(call: Call) -> Outcome<ThisHost> {

@@ -28,13 +28,17 @@ mod words;
 use bko_api::Folder;
 use include_dir::include_dir;
 
-pub use acts::LONGEST_REASON;
+pub use acts::{ACT_ON_FARM_PROJECT, ActDone, ActRequest, LONGEST_REASON};
 pub use backend::{Act, Acted, Backend, State};
-pub use daemon_log::{DaemonLog, DaemonLogItem, DaemonLogQuery};
-pub use discards::{DiscardProgress, DiscardState, UnusedProjects};
+pub use daemon_log::{DaemonLog, DaemonLogItem, DaemonLogQuery, STREAM_FARM_DAEMON_LOG};
+pub use discards::{
+    DiscardProgress, DiscardState, GET_FARM_REQUEST, LIST_UNUSED_FARM_PROJECTS, UnusedProjects, UnusedQuery,
+};
 pub use endpoints::endpoints;
-pub use erase::{Erased, erase_log};
-pub use usage::usage_csv;
+pub use erase::{ERASE_FARM_BUILD_LOG, EraseRequest, Erased, erase_log};
+pub use plain::{FarmProject, FarmProjectDetail};
+pub use projects::GET_FARM_PROJECT;
+pub use usage::{GET_FARM_USAGE, usage_csv};
 
 /// The pages of the group Builds.
 pub static PAGES: Folder = ("src/farm/dashboard/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));

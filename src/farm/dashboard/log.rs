@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::Response;
-use bko_api::{Call, Outcome, Problem, Reason};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Download, Lines, Operation, Outcome, Problem, Reason};
 use bko_farm_history_core::answer::Window;
 use bko_farm_history_core::question::{Log, Question};
 use bko_farm_history_core::report::Line;
@@ -52,22 +53,32 @@ pub(crate) struct StreamQuery {
     q: Option<String>,
 }
 
-pub(crate) async fn window(call: Call) -> Outcome<Window> {
-    let (state, WindowQuery { from, line, before, step, q, limit }) = (call.state::<State>()?, call.query()?);
+pub(crate) const GET_FARM_BUILD_LOG: Operation<WindowQuery, (), Window> =
+    Operation::get("/api/farm/builds/{build}/log", "getFarmBuildLog", PLATFORM_VIEWER)
+        .summary("Returns up to 2,000 lines of a build's log.");
+pub(crate) const FOLLOW_FARM_BUILD_LOG: Operation<StreamQuery, (), Lines<Line>> =
+    Operation::get("/api/farm/builds/{build}/log.ndjson", "followFarmBuildLog", PLATFORM_VIEWER)
+        .summary("Follows a build's log to its end.");
+pub(crate) const DOWNLOAD_FARM_BUILD_LOG: Operation<StreamQuery, (), Download> =
+    Operation::get("/api/farm/builds/{build}/log.txt", "downloadFarmBuildLog", PLATFORM_VIEWER)
+        .summary("Returns a build's log so far, as a file.");
+
+pub(crate) async fn window(call: Call, query: WindowQuery) -> Outcome<Window> {
+    let (state, WindowQuery { from, line, before, step, q, limit }) = (call.state::<State>()?, query);
     let from = from.or(line.map(|line| line.saturating_sub(CONTEXT).max(1)));
     read(&state, &mut Log { build: one_build::id(&call)?.into(), from, before, step, q: q.unwrap_or_default(), limit })
         .await
 }
 
-pub(crate) async fn follow(call: Call) -> Outcome<Response> {
-    let (state, log) = (call.state::<State>()?, from_the_start(&call)?);
+pub(crate) async fn follow(call: Call, query: StreamQuery) -> Outcome<Response> {
+    let (state, log) = (call.state::<State>()?, from_the_start(&call, query)?);
     let file = format!("{}.ndjson", log.build);
     let parts = windows(state, log, true).map_ok(|window| download::json_lines(&window.lines));
     download::answer(download::NDJSON, &file, parts).await
 }
 
-pub(crate) async fn as_text(call: Call) -> Outcome<Response> {
-    let (state, log) = (call.state::<State>()?, from_the_start(&call)?);
+pub(crate) async fn as_text(call: Call, query: StreamQuery) -> Outcome<Response> {
+    let (state, log) = (call.state::<State>()?, from_the_start(&call, query)?);
     let (file, is_merged) = (format!("{}.log", log.build), log.step.is_none());
     let parts = windows(state, log, false).and_then(move |window| async move {
         if window.is_dropped {
@@ -88,8 +99,7 @@ fn text(Line { step, text, .. }: &Line, is_merged: bool) -> String {
     if is_merged { format!("#{step} {text}\n") } else { format!("{text}\n") }
 }
 
-fn from_the_start(call: &Call) -> Outcome<Log> {
-    let StreamQuery { after, step, q } = call.query()?;
+fn from_the_start(call: &Call, StreamQuery { after, step, q }: StreamQuery) -> Outcome<Log> {
     let from = Some(after.unwrap_or(0).saturating_add(1));
     Ok(Log { build: one_build::id(call)?.into(), from, step, q: q.unwrap_or_default(), ..Log::default() })
 }

@@ -1,7 +1,8 @@
 //! One build at one address: before it begins, while it runs and after. IO: the history and the clock.
 #![expect(clippy::disallowed_methods, reason = "a build that runs has lasted until now")]
 
-use bko_api::{Call, Outcome, Problem, Reason};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Operation, Outcome, Problem, Reason};
 use bko_farm_core::provisioner::project::Phase;
 use bko_farm_history_core::answer::{Build, BuildRow, Found, Window};
 use bko_farm_history_core::mirror::{Project, Route};
@@ -71,8 +72,12 @@ struct Shown {
     are_steps_dropped: bool,
 }
 
-pub(crate) async fn show(call: Call) -> Outcome<View> {
-    let (state, StepsQuery { page }) = (call.state::<State>()?, call.query()?);
+pub(crate) const GET_FARM_BUILD: Operation<StepsQuery, (), View> =
+    Operation::get("/api/farm/builds/{build}", "getFarmBuild", PLATFORM_VIEWER)
+        .summary("Shows a build, by its own id or by that of its route.");
+
+pub(crate) async fn show(call: Call, StepsQuery { page }: StepsQuery) -> Outcome<View> {
+    let state = call.state::<State>()?;
     let (found, now) = (find(&state, id(&call)?).await?, Timestamp::now());
     let failed = match found.as_ref().and_then(first_failure) {
         Some(row) => find(&state, &row.id).await?.and_then(|found| found.build),

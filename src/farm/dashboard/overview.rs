@@ -1,6 +1,7 @@
 //! The whole farm at a glance. IO: the backend.
 
-use bko_api::{Call, Outcome, Problem};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Operation, Outcome, Problem};
 use bko_farm_history_core::answer::{Attention, BuildRow, Figures, Overview, PhaseCount, StoreState};
 use bko_farm_history_core::mirror::Project;
 use bko_farm_history_core::question::Question;
@@ -53,6 +54,13 @@ struct Concern {
     /// What to do, if anything.
     cure: Option<String>,
 }
+
+pub(crate) const GET_FARM_OVERVIEW: Operation<(), (), View> =
+    Operation::get("/api/farm/overview", "getFarmOverview", PLATFORM_VIEWER)
+        .summary("Shows running builds, queued builds and what needs attention.");
+pub(crate) const GET_FARM_HISTORY: Operation<(), (), StoreState> =
+    Operation::get("/api/farm/history", "getFarmHistory", PLATFORM_VIEWER)
+        .summary("Shows the size and the bounds of the build history.");
 
 pub(crate) async fn show(call: Call) -> Outcome<View> {
     let state = call.state::<State>()?;

@@ -5,7 +5,7 @@ use bko_farm_core::clones::order;
 use bko_farm_core::provisioner::project::{Condition, Detail, Discarding, FinishedBuild, Summary};
 use jiff::Timestamp;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The most projects of one answer.
 const PAGE: usize = 500;
@@ -20,9 +20,9 @@ pub(crate) struct FarmProjects {
 }
 
 /// The builds that share a cache, and their daemon.
-#[derive(Serialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct FarmProject {
+pub struct FarmProject {
     /// Its routing key.
     pub(crate) key: String,
     /// Its repository; empty where nobody has noted it.
@@ -38,14 +38,14 @@ pub(crate) struct FarmProject {
     /// Of a clone, the key of its project.
     clone_of: Option<String>,
     /// `Pending`, `Idle`, `Scaling`, `Warm` or `Failed`.
-    phase: String,
+    pub phase: String,
     /// Why, in one word.
     reason: Option<String>,
     /// How many builds were routed to it and not released.
-    builds_in_flight: usize,
+    pub builds_in_flight: usize,
     /// When a build or a prewarm last asked for it.
     #[schemars(with = "Option<String>")]
-    last_used: Option<Timestamp>,
+    pub last_used: Option<Timestamp>,
     /// The build that ended last.
     last_build: Option<FarmBuild>,
     /// Bytes in use on its cache volume, when that build ended.
@@ -57,7 +57,7 @@ pub(crate) struct FarmProject {
 }
 
 /// A deletion of a cache that is under way.
-#[derive(Serialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct FarmDiscard {
     /// `Cache`, or `Project` if the project is deleted too.
@@ -72,11 +72,12 @@ struct FarmDiscard {
 }
 
 /// A project of the farm, with how its daemon is kept.
-#[derive(Serialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct FarmProjectDetail {
+pub struct FarmProjectDetail {
+    /// What the list of projects shows too.
     #[serde(flatten)]
-    project: FarmProject,
+    pub project: FarmProject,
     /// `hot`, which never goes to zero, or `warm`.
     tier: String,
     /// `rootless`, `userns` or `privileged`.
@@ -92,7 +93,7 @@ pub(crate) struct FarmProjectDetail {
 }
 
 /// A condition of a project of the farm.
-#[derive(Serialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 struct FarmCondition {
     /// Such as `Ready`.
     #[serde(rename = "type")]
@@ -106,7 +107,7 @@ struct FarmCondition {
 }
 
 /// A build that has ended in the farm.
-#[derive(Serialize, JsonSchema)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct FarmBuild {
     /// When it ended.

@@ -1,6 +1,7 @@
 //! The farm's projects, and what there is to say of one. IO: the backend.
 
-use bko_api::{Call, Outcome, Problem, Reason};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Operation, Outcome, Problem, Reason};
 use bko_base::shell;
 use bko_farm_core::provisioner::project::{Phase, Summary};
 use bko_farm_history_core::answer::{BuildRow, Figures, ProjectHistory, ProjectList, StepRow};
@@ -101,8 +102,22 @@ struct Advised {
     advice: Option<&'static str>,
 }
 
-pub(crate) async fn list(call: Call) -> Outcome<FarmProjects> {
-    let (state, After { after }) = (call.state::<State>()?, call.query()?);
+pub(crate) const LIST_FARM_PROJECTS: Operation<After, (), FarmProjects> =
+    Operation::get("/api/farm/projects", "listFarmProjects", PLATFORM_VIEWER)
+        .summary("Lists the farm's projects, 500 on a page.");
+/// Returns one project.
+pub const GET_FARM_PROJECT: Operation<(), (), FarmProjectDetail> =
+    Operation::get("/api/farm/projects/{key}", "getFarmProject", PLATFORM_VIEWER)
+        .summary("Shows a project of the farm, with its last builds.");
+pub(crate) const SEARCH_FARM_PROJECTS: Operation<Search, (), Matches> =
+    Operation::get("/api/farm/search", "searchFarmProjects", PLATFORM_VIEWER)
+        .summary("Searches and sorts the farm's projects, with their figures.");
+pub(crate) const EXPLAIN_FARM_PROJECT: Operation<(), (), Insight> =
+    Operation::get("/api/farm/projects/{key}/insight", "explainFarmProject", PLATFORM_VIEWER)
+        .summary("Explains why a project is warm, is waiting or misses the cache.");
+
+pub(crate) async fn list(call: Call, After { after }: After) -> Outcome<FarmProjects> {
+    let state = call.state::<State>()?;
     Ok(FarmProjects::page(state.0.projects().await?, after.as_deref()))
 }
 
@@ -110,8 +125,8 @@ pub(crate) async fn one(call: Call) -> Outcome<FarmProjectDetail> {
     call.state::<State>()?.project(call.parameter("key")).await.map(Into::into)
 }
 
-pub(crate) async fn search(call: Call) -> Outcome<Matches> {
-    let (state, Search { q, phase, sort, page }) = (call.state::<State>()?, call.query()?);
+pub(crate) async fn search(call: Call, Search { q, phase, sort, page }: Search) -> Outcome<Matches> {
+    let state = call.state::<State>()?;
     let phase = phase.map(|phase| phase.parse::<Phase>()).transpose();
     let phase = phase.map_err(|error| Problem::new(Reason::Invalid, error))?;
     let asked = Projects { q: q.unwrap_or_default(), phase, sort, page: page.unwrap_or(1) };

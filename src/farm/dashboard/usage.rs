@@ -1,7 +1,8 @@
 //! What each repository has used in each month, as JSON or CSV. IO: the history.
 
 use axum::response::Response;
-use bko_api::{Call, Outcome};
+use bko_api::need::PLATFORM_VIEWER;
+use bko_api::{Call, Download, Operation, Outcome};
 use bko_base::printable;
 use bko_farm_history_core::question::Question;
 use bko_farm_history_core::usage::{Usage, UsageQuery, UsageRow};
@@ -15,13 +16,20 @@ const HEAD: &str = "month,repo,project,builds,failed,build_minutes,succeeded_min
 /// The longest name that a repository can have.
 const LONGEST_NAME: usize = 512;
 
-pub(crate) async fn show(call: Call) -> Outcome<Usage> {
-    let query = call.query::<UsageQuery>()?;
+/// Returns the usage by repository and month.
+pub const GET_FARM_USAGE: Operation<UsageQuery, (), Usage> =
+    Operation::get("/api/farm/usage", "getFarmUsage", PLATFORM_VIEWER)
+        .summary("Shows build time, cache size and time saved by repository and month.");
+pub(crate) const EXPORT_FARM_USAGE: Operation<UsageQuery, (), Download> =
+    Operation::get("/api/farm/usage.csv", "exportFarmUsage", PLATFORM_VIEWER)
+        .summary("Returns the usage by repository and month as CSV.");
+
+pub(crate) async fn show(call: Call, query: UsageQuery) -> Outcome<Usage> {
     call.state::<State>()?.ask(Question::Usage(query)).await
 }
 
-pub(crate) async fn as_csv(call: Call) -> Outcome<Response> {
-    let text = show(call).await.map(|usage| usage_csv(&usage));
+pub(crate) async fn as_csv(call: Call, query: UsageQuery) -> Outcome<Response> {
+    let text = show(call, query).await.map(|usage| usage_csv(&usage));
     download::answer(csv::MEDIA, "usage.csv", stream::iter([text])).await
 }
 

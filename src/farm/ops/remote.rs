@@ -12,13 +12,15 @@ use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle;
 use bko_farm_core::provisioner::project::Phase;
 use bko_farm_core::settings::Settings;
-use bko_farm_dashboard::{Act, Acted, DaemonLogItem, DaemonLogQuery, DiscardProgress, DiscardState, UnusedProjects};
+use bko_farm_dashboard::{
+    ACT_ON_FARM_PROJECT, Act, ActRequest, Acted, DaemonLogItem, DaemonLogQuery, DiscardProgress, DiscardState,
+    FarmProjectDetail, GET_FARM_PROJECT, GET_FARM_REQUEST, LIST_UNUSED_FARM_PROJECTS, STREAM_FARM_DAEMON_LOG,
+    UnusedProjects, UnusedQuery,
+};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 use kube::Api;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::objects::{in_time, older_farm};
 use super::{acts, daemon_log, expiry, orphan, pins, projects, unused};
@@ -32,8 +34,6 @@ pub(crate) enum Remote {
 }
 
 /// What the verbs need to know of a project.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
 pub(crate) struct ProjectState {
     pub(crate) phase: Phase,
     pub(crate) builds_in_flight: usize,
@@ -59,9 +59,12 @@ impl Remote {
                     last_used: detail.summary.last_used,
                 }))
             }
-            Self::Console(console) => match console.get(&["farm", "projects", key.as_str()]).send::<Value>().await {
-                Ok(project) if project.get("discard").is_none() => Err(older_console()),
-                Ok(project) => Ok(Some(bko_base::json::from_value(&project)?)),
+            Self::Console(console) => match console.call(GET_FARM_PROJECT, &[key.as_str()]).send().await {
+                Ok(FarmProjectDetail { project, .. }) => Ok(Some(ProjectState {
+                    phase: project.phase.parse().unwrap_or_default(),
+                    builds_in_flight: project.builds_in_flight,
+                    last_used: project.last_used,
+                })),
                 Err(failure) if reason(&failure) == Some(Reason::NotFound) => Ok(None),
                 Err(failure) => Err(failure),
             },
@@ -70,7 +73,6 @@ impl Remote {
 
     /// Requests an act. The console records `because` in its audit trail.
     pub(crate) async fn act(&self, key: &ProjectKey, act: Act, because: &str) -> Result<Acted, Failure> {
-        // This also refuses an older console before it does anything.
         let is_orphan = self.project(key).await?.is_none() && act == Act::Remove;
         match self {
             Self::Cluster(client, namespace) if is_orphan => orphan::remove(client, namespace, key).await,
@@ -78,8 +80,9 @@ impl Remote {
                 acts::act(&Api::namespaced(client.clone(), namespace), key.as_str(), act, &Settings::default()).await
             }
             Self::Console(console) => {
-                let request = console.post(&["farm", "projects", key.as_str(), "acts"]);
-                let acted = request.json(&json!({"act": act, "because": because})).send::<Acted>().await;
+                let request = console.call(ACT_ON_FARM_PROJECT, &[key.as_str()]);
+                let done = request.json(&ActRequest { act, because: because.into() }).send().await;
+                let acted = done.map(|done| Acted { message: done.message, handle: done.handle });
                 acted.map_err(|failure| match reason(&failure) {
                     Some(Reason::NotFound) if is_orphan => failure
                         .hint("check the key; a cache that has lost its project can be removed with --kubeconfig"),
@@ -103,7 +106,8 @@ impl Remote {
 
     /// What a requested discard is waiting for, or `None` once it has finished.
     pub(crate) async fn waiting_for(&self, key: &ProjectKey, acted: &Acted) -> Result<Option<String>, Failure> {
-        let handle = acted.handle.as_deref().ok_or_else(older_console)?;
+        let handle =
+            acted.handle.as_deref().ok_or_else(|| failed("the deletion has no handle by which to follow it"))?;
         let progress: DiscardProgress = match self {
             Self::Cluster(client, namespace) => {
                 let api = Api::namespaced(client.clone(), namespace);
@@ -111,12 +115,10 @@ impl Remote {
                 // The discard goes on while the API server is away, so that is only something to wait for.
                 progress.unwrap_or_else(|failure| unanswered("the API server", failure))
             }
-            Self::Console(console) => {
-                match console.get(&["farm", "projects", key.as_str(), "requests", handle]).send().await {
-                    Err(failure) if bko_api_client::is_temporary(&failure) => unanswered("the console", failure),
-                    progress => progress?,
-                }
-            }
+            Self::Console(console) => match console.call(GET_FARM_REQUEST, &[key.as_str(), handle]).send().await {
+                Err(failure) if bko_api_client::is_temporary(&failure) => unanswered("the console", failure),
+                progress => progress?,
+            },
         };
         match progress.state {
             DiscardState::Waiting => Ok(Some(progress.waiting_for.unwrap_or_default())),
@@ -139,11 +141,11 @@ impl Remote {
                 Ok(unused::select(&Vec::from_iter(&projects), span, &Settings::from(&config), Timestamp::now()))
             }
             Self::Console(console) => {
-                let unused = console.get(&["farm", "unused"]).query(&[("seconds", span.as_secs())]).send().await;
-                unused.map_err(|failure| match reason(&failure) {
-                    Some(Reason::NotFound) => failure.hint(UPGRADE),
-                    _ => failure,
-                })
+                console
+                    .call(LIST_UNUSED_FARM_PROJECTS, &[])
+                    .query(&UnusedQuery { seconds: span.as_secs() })
+                    .send()
+                    .await
             }
         }
     }
@@ -158,19 +160,9 @@ impl Remote {
             Self::Cluster(client, namespace) => {
                 Ok(daemon_log::open(client, namespace, key, query).await?.map(Ok).boxed())
             }
-            Self::Console(console) => {
-                // An older console would only say that it has no such path.
-                self.project(key).await?;
-                console.get(&["farm", "projects", key.as_str(), "log.ndjson"]).query(&query).lines().await
-            }
+            Self::Console(console) => console.call(STREAM_FARM_DAEMON_LOG, &[key.as_str()]).query(&query).lines().await,
         }
     }
-}
-
-const UPGRADE: &str = "upgrade the console with `bko-install cluster init`, and try again";
-
-fn older_console() -> Failure {
-    failed("the console has an older version that does not support this command").hint(UPGRADE)
 }
 
 fn unanswered(server: &str, failure: Failure) -> DiscardProgress {

@@ -45,7 +45,7 @@ pub(super) async fn verify(trial: &Trial<'_>, scratch: &Scratch) {
     let mut made = None;
     let create = async {
         let app = App::new(trial, scratch).await?;
-        app.backend.create(true).await?;
+        app.backend.create(true, false).await?;
         let path = format!("/apis/{API_VERSION}/namespaces/{}/apps/{}", scratch.project(), scratch.app());
         let labels = Some(string_map(&[(label::SCRATCH, "true")]));
         api::patch_metadata(&trial.client, &path, ObjectMeta { labels, ..ObjectMeta::default() }).await?;

@@ -93,7 +93,8 @@ pub(super) async fn back_up(app: &App<'_>) {
     let (trial, backend, limit) = (app.trial, &app.backend, app.trial.args.timeout);
     let back_up = async {
         app.scratch.note_dumps(trial).await?;
-        let backup = backend.until_backed_up(DATABASE, &backend.back_up(DATABASE).await?, limit).await?;
+        let backup =
+            backend.until_dumped(Postgres, DATABASE, &backend.back_up(Postgres, DATABASE).await?, limit).await?;
         if backup.phase != PROVED {
             let why = backup.message.unwrap_or_default();
             return Err(failed(format!("the backup is {}: {why}", backup.phase)));
@@ -111,7 +112,7 @@ pub(super) async fn restore(app: &App<'_>) {
     let (trial, backend, limit) = (app.trial, &app.backend, app.trial.args.timeout);
     let restore = async {
         let copy = Restore { name: COPY.into(), ..Restore::default() };
-        backend.restore(DATABASE, copy).await?;
+        backend.restore(Postgres, DATABASE, copy).await?;
         backend.until_ready(Postgres, COPY, limit).await?;
         expect_row(app, COPY).await?;
         Ok("a new database has the row from the backup".into())

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bko_apps::deploy::ops::cause::Cause;
+use bko_apps::rehearsals::GET_REHEARSAL;
 use bko_apps_core::api::{READY, Rehearsal, RehearsalPhase, label};
 use bko_base::condition;
 use bko_base::error::failed;
@@ -65,7 +66,7 @@ async fn until_ended(app: &App<'_>, number: u32) -> Outcome<Rehearsal> {
     let number = number.to_string();
     let mut shown = String::new();
     loop {
-        let read = async || -> Outcome<Rehearsal> { app.backend.call("getRehearsal", &[&number])?.send().await };
+        let read = async || app.backend.call(GET_REHEARSAL, &[&number]).send().await;
         let rehearsal = persist(READ_TIMEOUT, read).await?;
         if rehearsal.phase().has_ended() {
             return Ok(rehearsal);

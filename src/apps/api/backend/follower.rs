@@ -4,24 +4,23 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
-use bko_api::Reason;
-use bko_api_client::{Operation, failure, is_temporary, reason};
+use bko_api::{Lines, Reason};
+use bko_api_client::{Request, failure, is_temporary, reason};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use serde_json::Value;
 
 use super::Backend;
 use crate::api::feed::KEEP_ALIVE;
-use crate::logs::wire::Item;
+use crate::api::stream::Item;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, because, failed, instant};
 
 /// How long a stream that was cut is asked for again.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// The lines of a stream, across as many answers as it takes. Each answer begins with [`Item::Began`].
-pub(super) struct Follower<'a> {
+pub(crate) struct Follower<'a> {
     api: &'a Backend,
-    lines: Option<BoxStream<'static, Outcome<Value>>>,
+    lines: Option<BoxStream<'static, Outcome<Item>>>,
     /// Whether a console has been heard, so that one that is away is waited for.
     is_known: bool,
     lost: Option<Instant>,
@@ -29,21 +28,20 @@ pub(super) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub(super) fn new(api: &'a Backend, is_known: bool) -> Self {
+    pub(crate) fn new(api: &'a Backend, is_known: bool) -> Self {
         Self { api, lines: None, is_known, lost: None, told: Told::default() }
     }
 
     /// The next line that is no event, or none at the end. `request` asks for what is still missing.
-    pub(super) async fn next(&mut self, request: impl Fn() -> Outcome<Operation>) -> Outcome<Option<Item>> {
+    pub(crate) async fn next(&mut self, request: impl Fn() -> Request<(), (), Lines<Item>>) -> Outcome<Option<Item>> {
         loop {
             match self.line(&request).await {
-                // A line of a later version.
-                Ok(None | Some(Item::Alive {})) => {}
-                Ok(Some(Item::End {})) => return Ok(None),
-                Ok(Some(Item::Problem(problem))) => return Err(failure(problem)),
-                Ok(Some(Item::Event(event))) if self.told.is_new(&event) => self.api.emit(event),
-                Ok(Some(Item::Event(_))) => {}
-                Ok(Some(item)) => {
+                Ok(Item::Alive {}) => {}
+                Ok(Item::End {}) => return Ok(None),
+                Ok(Item::Problem(problem)) => return Err(failure(problem)),
+                Ok(Item::Event(event)) if self.told.is_new(&event) => self.api.emit(event),
+                Ok(Item::Event(_)) => {}
+                Ok(item) => {
                     if matches!(item, Item::Began(_)) {
                         (self.is_known, self.lost) = (true, None);
                         self.told.begin_again();
@@ -70,10 +68,10 @@ impl<'a> Follower<'a> {
         }
     }
 
-    async fn line(&mut self, request: &impl Fn() -> Outcome<Operation>) -> Outcome<Option<Item>> {
+    async fn line(&mut self, request: &impl Fn() -> Request<(), (), Lines<Item>>) -> Outcome<Item> {
         let mut lines = match self.lines.take() {
             Some(lines) => lines,
-            None => request()?.lines().await?,
+            None => request().lines().await?,
         };
         let line = match self.api {
             Backend::Cluster(_) => {
@@ -88,7 +86,7 @@ impl<'a> Follower<'a> {
             }
         }?;
         self.lines = Some(lines);
-        Ok(bko_base::json::from_value(&line).ok())
+        Ok(line)
     }
 }
 

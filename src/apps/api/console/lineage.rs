@@ -2,10 +2,11 @@
 
 use std::time::SystemTime;
 
-use bko_api::{Incarnation, Inventory, Projects, problem};
+use bko_api::{Incarnation, Inventory, Projects};
 use bko_apps_core::api::{App, label};
 use bko_apps_core::project;
 use bko_apps_core::settings_file::opening;
+use bko_base::error::Failure;
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Namespace;
@@ -55,12 +56,12 @@ impl Projects for Lineage {
         Box::pin(async move {
             // What cannot be the name of an app has none.
             let Ok(ctx) = Context::new(self.client.clone(), project, drop) else { return Ok(None) };
-            Ok(kept::created_at(&ctx).await.map_err(problem)?.map(SystemTime::from))
+            Ok(kept::created_at(&ctx).await.map_err(Failure::into_problem)?.map(SystemTime::from))
         })
     }
 
     fn inventory(&self) -> BoxFuture<'_, bko_api::Outcome<Inventory>> {
-        Box::pin(self.read_inventory().map_err(problem))
+        Box::pin(self.read_inventory().map_err(Failure::into_problem))
     }
 
     fn parent(&self, project: &str) -> Option<String> {

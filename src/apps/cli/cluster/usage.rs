@@ -6,6 +6,7 @@ use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
 
 use crate::api::Connection;
+use crate::monitoring::api::GET_CLUSTER_USAGE;
 use crate::monitoring::ops::usage_report::{ClusterUsage, UsageAmounts, UsageTotal};
 use crate::ops::{Outcome, settings};
 
@@ -26,7 +27,7 @@ async fn read(global: &Global) -> Outcome<ClusterUsage> {
     let client = connect::connect(global).await?;
     // This gives a clear error in a cluster without apps.
     settings(client.clone()).await?;
-    Connection::Cluster(client).call("getClusterUsage")?.send().await
+    Connection::Cluster(client).call(GET_CLUSTER_USAGE).send().await
 }
 
 fn cells(amounts: UsageAmounts) -> [String; 3] {

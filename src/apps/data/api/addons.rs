@@ -1,54 +1,138 @@
 //! Add-ons, their backups, and bindings. None of these waits: a client asks for the add-on until it is ready.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Reason, Right};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Reason, Right};
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
+use crate::api::Reported;
 use crate::api::console::open;
-use crate::api::routes::{Events, change, read};
-use crate::api::wire::Reported;
+use crate::api::routes::Events;
 use crate::data::ops::addons::backups::{self, Restore};
 use crate::data::ops::addons::spec::{self, Wanted};
 use crate::data::ops::addons::upgrade::{self, DatabaseUpgrade, UpgradeRequest};
 use crate::data::ops::addons::{self, Resource, deletion};
-use crate::data::wire::{BackupRequest, Detachment, NewBinding, NewResource, ResourceDeletion};
 use crate::deploy::api::changes::submit;
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::ops::{Outcome, because, usage};
 
+/// An add-on to make. It has no `Debug`, since it may hold a password.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewResource {
+    /// Its kind.
+    pub kind: AddonKind,
+    /// Its name.
+    pub name: String,
+    /// Fields of its kind's spec.
+    #[serde(default)]
+    pub spec: Map<String, Value>,
+    /// For a database that runs elsewhere. It is kept in a Secret, and no answer holds it.
+    pub url: Option<String>,
+}
+
+/// How much of an add-on goes.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct ResourceDeletion {
+    /// Whether its data does. That needs the right to manage the project.
+    #[serde(default)]
+    pub delete_data: bool,
+}
+
+/// A backup that has been asked for.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct BackupRequest {
+    /// The `request` that it has in the database's list of backups, once it has begun.
+    pub request: String,
+}
+
+/// An add-on to attach.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewBinding {
+    /// Its kind.
+    pub kind: AddonKind,
+    /// Its name.
+    pub name: String,
+    /// The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`.
+    pub prefix: Option<String>,
+    /// Or an attached add-on of the same kind, whose variables it takes over in the same release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replace: Option<String>,
+    /// A note for the release.
+    pub note: Option<String>,
+}
+
+/// What goes with the removal of a binding.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Detachment {
+    /// A note for the release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+pub(crate) const LIST_RESOURCES: Operation<(), (), Vec<Resource>> =
+    Operation::get("/api/projects/{project}/resources", "listResources", VIEWER)
+        .summary("Lists databases, Redis add-ons and buckets.");
+pub(crate) const CREATE_RESOURCE: Operation<(), NewResource, Reported<Resource>> =
+    Operation::post("/api/projects/{project}/resources", "createResource", DEVELOPER)
+        .summary("Creates an add-on.")
+        .audited_as("Create an add-on");
+pub(crate) const GET_RESOURCE: Operation<(), (), Resource> =
+    Operation::get("/api/projects/{project}/resources/{kind}/{name}", "getResource", VIEWER)
+        .summary("Returns an add-on's status and settings.");
+pub(crate) const UPDATE_RESOURCE: Operation<(), Wanted, Resource> =
+    Operation::patch("/api/projects/{project}/resources/{kind}/{name}", "updateResource", DEVELOPER)
+        .summary("Changes an add-on's settings.")
+        .audited_as("Change an add-on");
+pub(crate) const DELETE_RESOURCE: Operation<ResourceDeletion, (), ResourceDeletion> =
+    Operation::delete("/api/projects/{project}/resources/{kind}/{name}", "deleteResource", DEVELOPER)
+        .summary("Deletes an add-on that is not attached.")
+        .audited_as("Delete an add-on");
+pub(crate) const LIST_DATABASE_BACKUPS: Operation<(), (), Vec<DatabaseBackup>> =
+    Operation::get("/api/projects/{project}/resources/{kind}/{name}/backups", "listDatabaseBackups", VIEWER)
+        .summary("Lists the newest backups of a database.");
+pub(crate) const BACK_UP_DATABASE: Operation<(), (), BackupRequest> =
+    Operation::post("/api/projects/{project}/resources/{kind}/{name}/backups", "backUpDatabase", DEVELOPER)
+        .summary("Starts a backup now.")
+        .audited_as("Back up a database");
+pub(crate) const RESTORE_DATABASE: Operation<(), Restore, Resource> =
+    Operation::post("/api/projects/{project}/resources/{kind}/{name}/restore", "restoreDatabase", DEVELOPER)
+        .summary("Creates a new database from a backup.")
+        .audited_as("Restore a database");
+pub(crate) const UPGRADE_DATABASE: Operation<(), DatabaseUpgrade, UpgradeRequest> =
+    Operation::post("/api/projects/{project}/resources/{kind}/{name}/upgrade", "upgradeDatabase", DEVELOPER)
+        .summary("Changes a database's major version.")
+        .audited_as("Upgrade a database");
+pub(crate) const ATTACH: Operation<(), NewBinding, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/bindings", "attach", DEVELOPER)
+        .summary("Adds an add-on's variables to the app.")
+        .audited_as("Attach an add-on")
+        .versioned();
+pub(crate) const DETACH: Operation<Detachment, (), Reported<Submitted>> =
+    Operation::delete("/api/projects/{project}/bindings/{kind}/{name}", "detach", DEVELOPER)
+        .summary("Removes an add-on's variables from the app.")
+        .audited_as("Detach an add-on")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects/{project}/resources";
-    const ONE: &str = "/api/projects/{project}/resources/{kind}/{name}";
-    const BACKUPS: &str = "/api/projects/{project}/resources/{kind}/{name}/backups";
-    const RESTORE: &str = "/api/projects/{project}/resources/{kind}/{name}/restore";
-    const UPGRADE: &str = "/api/projects/{project}/resources/{kind}/{name}/upgrade";
-    const BINDINGS: &str = "/api/projects/{project}/bindings";
-    const BINDING: &str = "/api/projects/{project}/bindings/{kind}/{name}";
     vec![
-        read(ALL, "listResources", "Lists databases, Redis add-ons and buckets.").gives(answers!(list)),
-        change(Method::POST, ALL, "createResource", "Create an add-on", "Creates an add-on.")
-            .takes(answers!(create, body)),
-        read(ONE, "getResource", "Returns an add-on's status and settings.").gives(answers!(get)),
-        change(Method::PATCH, ONE, "updateResource", "Change an add-on", "Changes an add-on's settings.")
-            .takes(answers!(update, body)),
-        change(Method::DELETE, ONE, "deleteResource", "Delete an add-on", "Deletes an add-on that is not attached.")
-            .with_query::<ResourceDeletion>()
-            .gives(answers!(delete)),
-        read(BACKUPS, "listDatabaseBackups", "Lists the newest backups of a database.").gives(answers!(backups)),
-        change(Method::POST, BACKUPS, "backUpDatabase", "Back up a database", "Starts a backup now.")
-            .gives(answers!(back_up)),
-        change(Method::POST, RESTORE, "restoreDatabase", "Restore a database", "Creates a new database from a backup.")
-            .takes(answers!(restore, body)),
-        change(Method::POST, UPGRADE, "upgradeDatabase", "Upgrade a database", "Changes a database's major version.")
-            .takes(answers!(upgrade, body)),
-        change(Method::POST, BINDINGS, "attach", "Attach an add-on", "Adds an add-on's variables to the app.")
-            .versioned()
-            .takes(answers!(attach, body)),
-        change(Method::DELETE, BINDING, "detach", "Detach an add-on", "Removes an add-on's variables from the app.")
-            .versioned()
-            .with_query::<Detachment>()
-            .gives(answers!(detach)),
+        LIST_RESOURCES.serve(list),
+        CREATE_RESOURCE.serve(create),
+        GET_RESOURCE.serve(get),
+        UPDATE_RESOURCE.serve(update),
+        DELETE_RESOURCE.serve(delete),
+        LIST_DATABASE_BACKUPS.serve(backups),
+        BACK_UP_DATABASE.serve(back_up),
+        RESTORE_DATABASE.serve(restore),
+        UPGRADE_DATABASE.serve(upgrade),
+        ATTACH.serve(attach),
+        DETACH.serve(detach),
     ]
 }
 
@@ -87,8 +171,8 @@ async fn update(call: Call, body: Wanted) -> Outcome<Resource> {
     spec::update(&open(&call, drop).await?, kind, name, body).await
 }
 
-async fn delete(call: Call) -> Outcome<ResourceDeletion> {
-    let ((kind, name), asked) = (named(&call)?, call.query::<ResourceDeletion>()?);
+async fn delete(call: Call, asked: ResourceDeletion) -> Outcome<ResourceDeletion> {
+    let (kind, name) = named(&call)?;
     if asked.delete_data && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
         let failure = because(Reason::Forbidden, "only an admin of the project may delete data");
         return Err(failure.hint("ask an admin of the project, or delete the add-on and keep its data"));
@@ -134,7 +218,7 @@ async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Submitted>> {
     submit(&call, order, note).await
 }
 
-async fn detach(call: Call) -> Outcome<Reported<Submitted>> {
-    let ((kind, name), Detachment { note }) = (named(&call)?, call.query()?);
+async fn detach(call: Call, Detachment { note }: Detachment) -> Outcome<Reported<Submitted>> {
+    let (kind, name) = named(&call)?;
     submit(&call, Order::Detach(kind, name.into()), note).await
 }

@@ -1,58 +1,64 @@
 //! Whether data is safe, and the backups of volumes, buckets and key-value stores. Only a fetch waits.
 
-use axum::http::Method;
+use bko_api::need::{DEVELOPER, SIGNED_IN, VIEWER};
 use bko_api::socket::Socket;
-use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_api::{Call, Endpoint, Operation, Reason, Right, WebSocket};
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::data_kind::DataKind;
 use bko_base::clock::Clock;
 
+use crate::api::NoDetails;
 use crate::api::console::{Console, open};
-use crate::api::routes::{change, read};
+use crate::data::api::addons::BackupRequest;
 use crate::data::ops::data::fetch::{self, Fetch};
 use crate::data::ops::data::restore::{self, Restore};
 use crate::data::ops::data::{self, BackupSettings, Data};
 use crate::data::ops::safety::{Objects, Safety};
-use crate::data::wire::BackupRequest;
 use crate::ops::{Outcome, because};
-use crate::processes::wire::NoDetails;
+
+pub(crate) const LIST_DATA: Operation<(), (), Safety> = Operation::get("/api/data", "listData", SIGNED_IN)
+    .summary("Lists the data of the projects that the caller can view, with its backup status.");
+pub(crate) const LIST_PROJECT_DATA: Operation<(), (), Safety> =
+    Operation::get("/api/projects/{project}/data", "listProjectData", VIEWER)
+        .summary("Lists a project's data, with its backup status.");
+pub(crate) const GET_DATA: Operation<(), (), Data> =
+    Operation::get("/api/projects/{project}/data/{kind}/{name}", "getData", VIEWER)
+        .summary("Returns the backup status of a Volume, a Redis or an ObjectBucket.");
+pub(crate) const CHANGE_DATA_BACKUPS: Operation<(), BackupSettings, Data> =
+    Operation::patch("/api/projects/{project}/data/{kind}/{name}", "changeDataBackups", DEVELOPER)
+        .summary("Sets whether and when data is backed up.")
+        .audited_as("Change backups of data");
+pub(crate) const LIST_DATA_BACKUPS: Operation<(), (), Vec<DatabaseBackup>> =
+    Operation::get("/api/projects/{project}/data/{kind}/{name}/backups", "listDataBackups", VIEWER)
+        .summary("Lists the backups of a volume or add-on, even a deleted one.");
+pub(crate) const BACK_UP_DATA: Operation<(), (), BackupRequest> =
+    Operation::post("/api/projects/{project}/data/{kind}/{name}/backups", "backUpData", DEVELOPER)
+        .summary("Starts a backup of a volume or add-on now.")
+        .audited_as("Back up data");
+pub(crate) const RESTORE_DATA: Operation<(), Restore, Data> =
+    Operation::post("/api/projects/{project}/data/{kind}/{name}/restore", "restoreData", DEVELOPER)
+        .summary("Creates a new volume or add-on from a backup.")
+        .audited_as("Restore data");
+pub(crate) const FETCH_FILE: Operation<(), Fetch, WebSocket<NoDetails>> =
+    Operation::get("/api/projects/{project}/data/{kind}/{name}/file", "fetchFile", DEVELOPER)
+        .summary("Downloads one file or object from a backup.")
+        .audited_as("Fetch a file of a backup");
+pub(crate) const ACCEPT_EMPTY: Operation<(), (), NoDetails> =
+    Operation::delete("/api/projects/{project}/data/{kind}/{name}/recovery", "acceptEmpty", DEVELOPER)
+        .summary("Starts a volume or an add-on empty after its restore failed.")
+        .audited_as("Accept empty storage");
 
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects/{project}/data";
-    const ONE: &str = "/api/projects/{project}/data/{kind}/{name}";
-    const BACKUPS: &str = "/api/projects/{project}/data/{kind}/{name}/backups";
-    const RESTORE: &str = "/api/projects/{project}/data/{kind}/{name}/restore";
-    const RECOVERY: &str = "/api/projects/{project}/data/{kind}/{name}/recovery";
-    const FILE: &str = "/api/projects/{project}/data/{kind}/{name}/file";
-    let everything = "Lists the data of the projects that the caller can view, with its backup status.";
-    let accepts = "Starts a volume or an add-on empty after its restore failed.";
     vec![
-        Route::new(Method::GET, "/api/data", "listData", Need::SignIn, everything).gives(answers!(of_all)),
-        read(ALL, "listProjectData", "Lists a project's data, with its backup status.").gives(answers!(of_project)),
-        read(ONE, "getData", "Returns the backup status of a Volume, a Redis or an ObjectBucket.").gives(answers!(get)),
-        change(
-            Method::PATCH,
-            ONE,
-            "changeDataBackups",
-            "Change backups of data",
-            "Sets whether and when data is backed up.",
-        )
-        .takes(answers!(configure, body)),
-        read(BACKUPS, "listDataBackups", "Lists the backups of a volume or add-on, even a deleted one.")
-            .gives(answers!(backups)),
-        change(Method::POST, BACKUPS, "backUpData", "Back up data", "Starts a backup of a volume or add-on now.")
-            .gives(answers!(back_up)),
-        change(Method::POST, RESTORE, "restoreData", "Restore data", "Creates a new volume or add-on from a backup.")
-            .takes(answers!(restore, body)),
-        change(
-            Method::GET,
-            FILE,
-            "fetchFile",
-            "Fetch a file of a backup",
-            "Downloads one file or object from a backup.",
-        )
-        .connects(answers!(file, socket)),
-        change(Method::DELETE, RECOVERY, "acceptEmpty", "Accept empty storage", accepts).gives(answers!(accept_empty)),
+        LIST_DATA.serve(of_all),
+        LIST_PROJECT_DATA.serve(of_project),
+        GET_DATA.serve(get),
+        CHANGE_DATA_BACKUPS.serve(configure),
+        LIST_DATA_BACKUPS.serve(backups),
+        BACK_UP_DATA.serve(back_up),
+        RESTORE_DATA.serve(restore),
+        FETCH_FILE.connect(file),
+        ACCEPT_EMPTY.serve(accept_empty),
     ]
 }
 

@@ -1,21 +1,24 @@
 //! The rollback of code and data.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint};
+use bko_api::need::DEVELOPER;
+use bko_api::{Call, Endpoint, Operation};
 
+use crate::api::Reported;
 use crate::api::console::open;
-use crate::api::routes::{Events, change, number};
-use crate::api::wire::Reported;
+use crate::api::routes::{Events, number};
 use crate::data::ops::restore_points;
+use crate::deploy::api::bodies::{DataRollback, check_text};
 use crate::deploy::ops::order::Submitted;
-use crate::deploy::wire::changes::{DataRollback, check_text};
 use crate::ops::Outcome;
 
+pub(crate) const ROLL_BACK_DATA: Operation<(), DataRollback, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/releases/{release}/restore", "rollBackData", DEVELOPER)
+        .summary("Rolls back code and data to just before a release command or a new image.")
+        .audited_as("Roll back code and data")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const PATH: &str = "/api/projects/{project}/releases/{release}/restore";
-    let summary = "Rolls back code and data to just before a release command or a new image.";
-    let route = change(Method::POST, PATH, "rollBackData", "Roll back code and data", summary);
-    vec![route.versioned().takes(answers!(roll_back, body))]
+    vec![ROLL_BACK_DATA.serve(roll_back)]
 }
 
 async fn roll_back(call: Call, body: DataRollback) -> Outcome<Reported<Submitted>> {

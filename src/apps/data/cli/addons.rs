@@ -23,14 +23,16 @@ use serde_json::json;
 use super::data::AcceptArgs;
 use crate::api::Backend;
 use crate::cli::session::Cli;
+use crate::data::api::addons::{DELETE_RESOURCE, ResourceDeletion, UPDATE_RESOURCE};
 use crate::data::ops::addons::Resource;
 use crate::data::ops::addons::spec::Wanted;
 use crate::deploy::cli::follow::ChangeArgs;
 use crate::deploy::ops::order::Order;
 use crate::ops::{Outcome, failed, instant, usage};
+use crate::processes::api::sockets::CommandStart;
 use crate::processes::cli::{remote, terminal};
-use crate::processes::wire::CommandStart;
 use crate::projects::cli::health::warn_if_stale;
+use crate::data::api::sockets::OPEN_CLIENT;
 
 #[derive(Subcommand)]
 pub(crate) enum SharedVerb {
@@ -119,7 +121,10 @@ impl SharedVerb {
                     let lost = format!("{kind} {name} with its data");
                     terminal::confirm("deleting data", &lost, &name, confirm.as_deref())?;
                 }
-                app.delete_addon(kind, &name, delete_data).await?;
+                app.call(DELETE_RESOURCE, &[kind.name(), &name])
+                    .query(&ResourceDeletion { delete_data })
+                    .send()
+                    .await?;
                 if !wait.no_wait {
                     app.until_gone(kind, &name, wait.timeout).await?;
                 }
@@ -150,7 +155,7 @@ impl WaitArgs {
         let sets_browsers = wanted.spec.contains_key("browsers");
         let sets_version = kind == AddonKind::Redis && wanted.spec.contains_key("version");
         let old = if sets_browsers || sets_version { Some(app.addon(kind, name).await?) } else { None };
-        let new = app.update_addon(kind, name, wanted).await?;
+        let new = app.call(UPDATE_RESOURCE, &[kind.name(), name]).json(&wanted).send().await?;
         let stored = old.as_ref().filter(|_| sets_version);
         if let Some(warning) = stored.and_then(|old| older_store(name, &old.spec_as(), &new.spec_as())) {
             cli.say(&format!("warning: {warning}"));
@@ -185,7 +190,7 @@ fn older_store(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
 impl ClientArgs {
     /// Returns the client's exit code.
     async fn run(self, cli: &Cli, kind: AddonKind) -> Outcome<u8> {
-        let call = cli.open().await?.call("openClient", &[kind.name(), &self.name])?;
+        let call = cli.open().await?.call(OPEN_CLIENT, &[kind.name(), &self.name]);
         let start =
             CommandStart { command: self.arguments, input: terminal::detect(!cli.json), ..CommandStart::default() };
         let end = remote::run(cli, call, start, None).await?;

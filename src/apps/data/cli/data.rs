@@ -7,17 +7,17 @@ use bko_apps_core::data_kind::DataKind;
 use bko_base::quantity::size;
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::addons::{WaitArgs, shown};
 use super::download;
 use crate::cli::session::Cli;
+use crate::data::api::addons::BackupRequest;
+use crate::data::api::data::{BACK_UP_DATA, FETCH_FILE, GET_DATA, LIST_DATA_BACKUPS, RESTORE_DATA, ACCEPT_EMPTY};
 use crate::data::ops::addons::spec::Wanted;
 use crate::data::ops::data::fetch::Fetch;
 use crate::data::ops::data::restore::Restore;
 use crate::data::ops::data::{BackupSettings, Data};
-use crate::data::wire::BackupRequest;
 use crate::ops::{Outcome, failed, refused};
 use crate::processes::cli::terminal;
 
@@ -122,9 +122,9 @@ impl DataVerb {
 
 async fn backups(cli: &Cli, kind: DataKind, name: &str) -> Outcome {
     let app = cli.open().await?;
-    let all: Vec<DatabaseBackup> = app.call("listDataBackups", &[kind.name(), name])?.send().await?;
+    let all = app.call(LIST_DATA_BACKUPS, &[kind.name(), name]).send().await?;
     // One that was deleted has backups and no status.
-    if let Ok(Data { piece, schedule, warning, .. }) = app.data(kind, name).await {
+    if let Ok(Data { piece, schedule, warning, .. }) = app.call(GET_DATA, &[kind.name(), name]).send().await {
         let note = Some(piece.detail).filter(|detail| !detail.is_empty()).or(schedule);
         note.iter().for_each(|note| cli.say(&format!("Note: {note}")));
         warning.iter().for_each(|warning| cli.say(&format!("Warning: {warning}")));
@@ -134,7 +134,7 @@ async fn backups(cli: &Cli, kind: DataKind, name: &str) -> Outcome {
 
 async fn back_up(cli: &Cli, kind: DataKind, name: &str, wait: &WaitArgs) -> Outcome {
     let app = cli.open().await?;
-    let BackupRequest { request } = app.call("backUpData", &[kind.name(), name])?.send().await?;
+    let BackupRequest { request } = app.call(BACK_UP_DATA, &[kind.name(), name]).send().await?;
     if wait.no_wait {
         let text = format!("Requested. See `bko-install app {} backups {name}`.", kind.verb());
         return cli.print(&BackupRequest { request }, &text);
@@ -167,7 +167,7 @@ impl RestoreArgs {
     ) -> Outcome {
         let (Self { name, new, to, backup, storage, wait }, app) = (self, cli.open().await?);
         let restore = Restore { name: new.clone(), to, backup, storage, engine, version };
-        let made: Data = app.call("restoreData", &[kind.name(), &name])?.json(&restore).send().await?;
+        let made = app.call(RESTORE_DATA, &[kind.name(), &name]).json(&restore).send().await?;
         if wait.no_wait {
             return cli.print(&made, "Requested. `bko-install app backups` shows when it is restored.");
         }
@@ -190,7 +190,7 @@ impl FetchArgs {
     pub(crate) async fn run(self, cli: &Cli, kind: DataKind) -> Outcome {
         let Self { name, path, file, backup } = self;
         download::refuse_terminal(cli, &file, "a file", "copy")?;
-        let call = cli.open().await?.call("fetchFile", &[kind.name(), &name])?;
+        let call = cli.open().await?.call(FETCH_FILE, &[kind.name(), &name]);
         let fetch = Fetch { path, backup };
         let Some(bytes) = download::save(cli, call, &fetch, &file).await? else { return Ok(()) };
         let text = format!("Fetched {} of {name} to {}, {}.", fetch.path, file.display(), size(bytes));
@@ -214,7 +214,7 @@ impl AcceptArgs {
                 refused("starting with empty storage needs a confirmation").hint(format!("pass --confirm {name}"))
             );
         }
-        app.call("acceptEmpty", &[kind.name(), &name])?.send::<IgnoredAny>().await?;
+        app.call(ACCEPT_EMPTY, &[kind.name(), &name]).send().await?;
         let text = format!("The app starts without the data of {kind} {name}.");
         cli.show(&json!({"kind": kind.name(), "name": name}), &text)
     }

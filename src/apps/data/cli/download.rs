@@ -3,15 +3,16 @@
 use std::io::{IsTerminal as _, Write};
 use std::path::Path;
 
-use bko_api_client::{Operation, Received, Session};
+use bko_api::WebSocket;
+use bko_api_client::{Received, Request, Session};
 use bko_engine::cli::files::Replacement;
 use bko_engine::cli::report;
 use serde::Serialize;
 
+use crate::api::NoDetails;
 use crate::cli::session::Cli;
 use crate::ops::{Outcome, failed, usage};
 use crate::processes::cli::remote::{self, Printer};
-use crate::processes::wire::NoDetails;
 
 const STANDARD_OUTPUT: &str = "-";
 
@@ -25,11 +26,16 @@ pub(crate) fn refuse_terminal(cli: &Cli, file: &Path, what: &str, example: &str)
 }
 
 /// Returns the size of the file, which appears only once it is whole. `None` for standard output.
-pub(crate) async fn save(cli: &Cli, call: Operation, start: &impl Serialize, file: &Path) -> Outcome<Option<u64>> {
+pub(crate) async fn save<B: Serialize>(
+    cli: &Cli,
+    call: Request<(), B, WebSocket<NoDetails>>,
+    start: &B,
+    file: &Path,
+) -> Outcome<Option<u64>> {
     let unwritable = |error| failed(format!("cannot write {}: {error}", file.display()));
     let target = (file != Path::new(STANDARD_OUTPUT)).then(|| Replacement::new(file, 0o600));
     let mut target = target.transpose().map_err(unwritable)?;
-    let work = async |session: &mut Session| match &mut target {
+    let work = async |session: &mut Session<NoDetails>| match &mut target {
         Some(target) => receive(cli, session, target.writer()).await,
         None => receive(cli, session, &mut report::stdout()).await,
     };
@@ -39,10 +45,10 @@ pub(crate) async fn save(cli: &Cli, call: Operation, start: &impl Serialize, fil
     Ok(Some(bytes))
 }
 
-async fn receive(cli: &Cli, session: &mut Session, to: &mut dyn Write) -> Outcome<u64> {
+async fn receive(cli: &Cli, session: &mut Session<NoDetails>, to: &mut dyn Write) -> Outcome<u64> {
     let (mut count, mut errors) = (0, Printer::errors());
     loop {
-        match remote::next::<NoDetails>(cli, session).await? {
+        match remote::next(cli, session).await? {
             Received::Output(bytes) => count += to.write_all(&bytes).map(|()| bytes.len() as u64)?,
             Received::Errors(bytes) => errors.print(&bytes)?,
             Received::End(_) => return Ok(to.flush().map(|()| count)?),

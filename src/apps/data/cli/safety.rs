@@ -11,6 +11,7 @@ use bko_engine::cluster::Cluster;
 use serde_json::json;
 
 use crate::cli::session::{Cli, age, cell};
+use crate::data::api::data::{LIST_DATA, LIST_PROJECT_DATA};
 use crate::data::ops::safety::{ARCHIVE, Objects, Piece, Safety, State};
 use crate::ops::{Outcome, usage};
 
@@ -24,8 +25,8 @@ const DETAIL_WIDTH: usize = 160;
 pub(crate) async fn run(cli: &Cli, all: bool) -> Outcome<u8> {
     let safety: Safety = match (all, &cli.app) {
         (true, Some(_)) => return Err(usage("pass either --all or --app, not both")),
-        (true, None) => cli.connect().await?.call("listData")?.send().await?,
-        (false, _) => cli.open().await?.call("listProjectData", &[])?.send().await?,
+        (true, None) => cli.connect().await?.call(LIST_DATA).send().await?,
+        (false, _) => cli.open().await?.call(LIST_PROJECT_DATA, &[]).send().await?,
     };
     cli.show(&json!(safety), &report(&safety.data))?;
     Ok((!safety.is_safe).into())

@@ -1,6 +1,6 @@
 //! `app volumes`. Shell.
 
-use bko_apps_core::api::{AccessMode, Volume, VolumeSpec};
+use bko_apps_core::api::Volume;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{project, quantity};
 use bko_base::quantity::size as readable;
@@ -10,9 +10,12 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
-use crate::api::Backend;
+use crate::api::{Backend, Wait};
 use crate::cli::session::{Cli, age, cell};
-use crate::data::ops::data::{BackupSettings, Data};
+use crate::data::api::data::CHANGE_DATA_BACKUPS;
+use crate::data::api::volumes::{CREATE_VOLUME, DELETE_VOLUME, LIST_VOLUMES, NewVolume, RESIZE_VOLUME, VolumeSize};
+use crate::data::ops::data::BackupSettings;
+use crate::monitoring::api::LIST_VOLUME_USE;
 use crate::monitoring::ops::metrics::VolumeUse;
 use crate::ops::{Outcome, ready, usage};
 use crate::processes::cli::shell::{self, VolumeShellArgs};
@@ -81,27 +84,29 @@ pub(crate) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
         VolumeVerb::Shell(args) => return shell::in_volume(cli, args).await,
         VolumeVerb::List => {
             let app = cli.open().await?;
-            let all = app.volumes().await?;
+            let all = Vec::from_iter(app.call(LIST_VOLUMES, &[]).send().await?.into_iter().map(|volume| volume.value));
             let measured = measure(cli, &app, &all).await?;
             cli.show(&all.iter().map(|volume| describe(volume, &measured)).collect(), &rows(&all, &measured))
         }
         VolumeVerb::Create { name, size, storage_class, shared, backups, no_wait } => {
-            let access_mode = if shared { AccessMode::ReadWriteMany } else { AccessMode::ReadWriteOnce };
-            let backups = backups.settings().as_ref().map(BackupSettings::checked).transpose()?;
-            let spec = VolumeSpec { size, storage_class, access_mode, backups, ..VolumeSpec::default() };
-            show(cli.open().await?.create_volume(&name, spec, !no_wait).await?, &[])
+            let body = NewVolume { name, size, storage_class, shared, backups: backups.settings() };
+            body.backups.as_ref().map(BackupSettings::checked).transpose()?;
+            let app = cli.open().await?;
+            let call = app.call(CREATE_VOLUME, &[]).query(&Wait { wait: !no_wait }).json(&body);
+            show(app.reported(call).await?.value, &[])
         }
         VolumeVerb::Resize { name, size, no_wait } => {
             let app = cli.open().await?;
-            let volume = app.resize_volume(&name, &size, !no_wait).await?;
+            let call = app.call(RESIZE_VOLUME, &[&name]).query(&Wait { wait: !no_wait });
+            let volume = call.json(&VolumeSize { size }).send().await?.value;
             let measured = measure(cli, &app, std::slice::from_ref(&volume)).await?;
             show(volume, &measured)
         }
         VolumeVerb::Update { name, backups } => {
             let none = || usage("no setting was specified").hint("see `bko-install app volumes update --help`");
             let settings = backups.settings().ok_or_else(none)?;
-            let call = cli.open().await?.call("changeDataBackups", &[DataKind::Volume.name(), &name])?;
-            let data: Data = call.json(&settings).send().await?;
+            let call = cli.open().await?.call(CHANGE_DATA_BACKUPS, &[DataKind::Volume.name(), &name]);
+            let data = call.json(&settings).send().await?;
             cli.print(&data, &format!("Changed the backup settings of volume {name}."))
         }
         VolumeVerb::Data(verb) => verb.run(cli, DataKind::Volume).await,
@@ -110,7 +115,7 @@ pub(crate) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
         VolumeVerb::AcceptEmpty(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::Delete { name } => {
             let app = cli.open().await?;
-            let (claim, kept) = (project::claim(&name), app.delete_volume(&name).await?);
+            let (claim, kept) = (project::claim(&name), app.call(DELETE_VOLUME, &[&name]).send().await?.claim_kept);
             let mut text = format!("Deleted volume {name}.");
             if kept {
                 let delete = format!("kubectl -n {} delete pvc {claim}", app.namespace());
@@ -125,8 +130,8 @@ pub(crate) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
 
 /// Reads the use of the app's volumes, and warns of each of `volumes` that exceeds its size.
 async fn measure(cli: &Cli, app: &Backend, volumes: &[Volume]) -> Outcome<Vec<VolumeUse>> {
-    // An earlier console lacks this operation.
-    let measured: Vec<VolumeUse> = app.call("listVolumeUse", &[])?.send().await.unwrap_or_default();
+    // The volumes are shown even if their use cannot be measured.
+    let measured = app.call(LIST_VOLUME_USE, &[]).send().await.unwrap_or_default();
     for warning in volumes.iter().filter_map(|volume| excess_warning(volume, &measured)) {
         cli.say(&warning);
     }
@@ -173,6 +178,8 @@ fn rows(volumes: &[Volume], measured: &[VolumeUse]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bko_apps_core::api::VolumeSpec;
+
     use super::*;
 
     #[test]

@@ -1,78 +1,125 @@
 //! Sources, and what leads to a release. A change is answered once it is written.
 
 use axum::body::Body;
-use axum::http::Method;
 use axum::http::header::CONTENT_LENGTH;
-use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Reason, Right, Upload};
 use bko_apps_core::settings_file;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use crate::api::console::open;
-use crate::api::routes::{Events, change, read, waits};
-use crate::api::wire::{Cancelled, Reported, StoredSource, Wait};
+use crate::api::routes::Events;
+use crate::api::{Reported, Wait};
+use crate::deploy::api::bodies::{
+    ConfigChange, DeployOptions, DeployQuery, Deployment, Redeploy, Resize, Restart, Rollback, Scale, check_sha256,
+    check_text,
+};
 use crate::deploy::ops::deploy::{Checked, Deploy, Settings};
 use crate::deploy::ops::hidden::{self, Listing};
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::deploy::ops::store::streams::relayed;
 use crate::deploy::ops::store::{LARGEST_SOURCE, Sources};
-use crate::deploy::wire::changes::{
-    ConfigChange, DeployQuery, Deployment, Resize, Restart, Rollback, Scale, check_sha256, check_text,
-};
-use crate::deploy::wire::no_cache::{DeployOptions, RedeployOptions};
 use crate::ops::{Context, Outcome, because, usage};
 use crate::rehearsals::ops::rehearse::RehearsalRequest;
 
 type Answer = Outcome<Reported<Submitted>>;
 
+/// What was under way when a cancel came.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub struct Cancelled {
+    /// The number of the build.
+    pub build: Option<u32>,
+    /// The number of the release.
+    pub release: Option<u32>,
+    /// The number of a rehearsal without a deploy. One is ended only if there was neither of those.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<u32>,
+}
+
+/// An archive in a project's part of the source store.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct StoredSource {
+    /// Its SHA-256 in hex.
+    pub sha256: String,
+    /// Whether it is there.
+    pub stored: bool,
+}
+
+pub(crate) const GET_SOURCE: Operation<(), (), StoredSource> =
+    Operation::get("/api/sources/{project}/{sha256}", "getSource", DEVELOPER)
+        .summary("Checks whether a project has uploaded an archive.");
+pub(crate) const PUT_SOURCE: Operation<(), Upload, StoredSource> =
+    Operation::put("/api/sources/{project}/{sha256}", "putSource", DEVELOPER)
+        .summary("Uploads a gzipped tar archive of up to 512 MiB.")
+        .audited_as("Upload a source");
+pub(crate) const CHECK_DEPLOY: Operation<DeployQuery, Deployment, Checked> =
+    Operation::post("/api/projects/{project}/deploy/check", "checkDeploy", DEVELOPER)
+        .summary("Validates a deploy before its source is packed, without changing anything.");
+pub(crate) const DEPLOY: Operation<DeployOptions, Deployment, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/deploy", "deploy", DEVELOPER)
+        .summary("Deploys a source archive, a Git repository, a prebuilt image, or processes with their own images.")
+        .audited_as("Deploy")
+        .versioned();
+pub(crate) const REHEARSE: Operation<DeployQuery, Deployment, RehearsalRequest> =
+    Operation::post("/api/projects/{project}/rehearse", "rehearse", DEVELOPER)
+        .summary("Builds and rehearses a deploy, without releasing it.")
+        .audited_as("Rehearse")
+        .versioned();
+pub(crate) const REDEPLOY: Operation<(), Redeploy, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/redeploy", "redeploy", DEVELOPER)
+        .summary("Creates a new release with the same content.")
+        .audited_as("Deploy again")
+        .versioned();
+pub(crate) const RESTART: Operation<(), Restart, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/restart", "restart", DEVELOPER)
+        .summary("Restarts all instances of the live release.")
+        .audited_as("Restart")
+        .versioned();
+pub(crate) const ROLLBACK: Operation<(), Rollback, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/rollback", "rollback", DEVELOPER)
+        .summary("Rolls back to an earlier release.")
+        .audited_as("Roll back")
+        .versioned();
+pub(crate) const SCALE: Operation<(), Scale, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/scale", "scale", DEVELOPER)
+        .summary("Sets the number of instances of process types.")
+        .audited_as("Scale")
+        .versioned();
+pub(crate) const RESIZE: Operation<(), Resize, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/resize", "resize", DEVELOPER)
+        .summary("Sets the instance size of process types.")
+        .audited_as("Resize instances")
+        .versioned();
+pub(crate) const CANCEL: Operation<Wait, (), Cancelled> =
+    Operation::post("/api/projects/{project}/cancel", "cancel", DEVELOPER)
+        .summary("Cancels the build or release that is in progress.")
+        .audited_as("Cancel a deploy")
+        .versioned();
+pub(crate) const LIST_CONFIG_VARS: Operation<(), (), Listing> =
+    Operation::get("/api/projects/{project}/secrets", "listConfigVars", VIEWER)
+        .summary("Lists the names of config vars.");
+pub(crate) const CHANGE_CONFIG_VARS: Operation<(), ConfigChange, Reported<Submitted>> =
+    Operation::put("/api/projects/{project}/secrets", "changeConfigVars", DEVELOPER)
+        .summary("Sets and unsets config vars, in one release.")
+        .audited_as("Change config vars")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const SOURCE: &str = "/api/sources/{project}/{sha256}";
-    const SECRETS: &str = "/api/projects/{project}/secrets";
-    let developer = Need::Project(Right::Change);
-    let post = |path, id, label, summary| change(Method::POST, path, id, label, summary).versioned();
-    let checks = "Validates a deploy before its source is packed, without changing anything.";
-    let deploys = "Deploys a source archive, a Git repository, a prebuilt image, or processes with their own images.";
-    let rehearses = "Builds and rehearses a deploy, without releasing it.";
-    let sets = "Sets and unsets config vars, in one release.";
-    let uploads = "Uploads a gzipped tar archive of up to 512 MiB.";
-    let redeploys = "Creates a new release with the same content.";
-    let rolls_back = "Rolls back to an earlier release.";
     vec![
-        Route::new(Method::GET, SOURCE, "getSource", developer, "Checks whether a project has uploaded an archive.")
-            .gives(answers!(has_source)),
-        change(Method::PUT, SOURCE, "putSource", "Upload a source", uploads).uploads(answers!(upload, body)),
-        Route::new(Method::POST, "/api/projects/{project}/deploy/check", "checkDeploy", developer, checks)
-            .with_query::<DeployQuery>()
-            .takes(answers!(check, body)),
-        post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys)
-            .with_query::<DeployOptions>()
-            .takes(answers!(deploy, body)),
-        post("/api/projects/{project}/rehearse", "rehearse", "Rehearse", rehearses)
-            .with_query::<DeployQuery>()
-            .takes(answers!(rehearse, body)),
-        post("/api/projects/{project}/redeploy", "redeploy", "Deploy again", redeploys).takes(answers!(redeploy, body)),
-        post("/api/projects/{project}/restart", "restart", "Restart", "Restarts all instances of the live release.")
-            .takes(answers!(restart, body)),
-        post("/api/projects/{project}/rollback", "rollback", "Roll back", rolls_back).takes(answers!(rollback, body)),
-        post("/api/projects/{project}/scale", "scale", "Scale", "Sets the number of instances of process types.")
-            .takes(answers!(scale, body)),
-        post(
-            "/api/projects/{project}/resize",
-            "resize",
-            "Resize instances",
-            "Sets the instance size of process types.",
-        )
-        .takes(answers!(resize, body)),
-        post(
-            "/api/projects/{project}/cancel",
-            "cancel",
-            "Cancel a deploy",
-            "Cancels the build or release that is in progress.",
-        )
-        .with_query::<Wait>()
-        .gives(answers!(cancel)),
-        read(SECRETS, "listConfigVars", "Lists the names of config vars.").gives(answers!(config_vars)),
-        change(Method::PUT, SECRETS, "changeConfigVars", "Change config vars", sets)
-            .versioned()
-            .takes(answers!(configure, body)),
+        GET_SOURCE.serve(has_source),
+        PUT_SOURCE.serve(upload),
+        CHECK_DEPLOY.serve(check),
+        DEPLOY.serve(deploy),
+        REHEARSE.serve(rehearse),
+        REDEPLOY.serve(redeploy),
+        RESTART.serve(restart),
+        ROLLBACK.serve(rollback),
+        SCALE.serve(scale),
+        RESIZE.serve(resize),
+        CANCEL.serve(cancel),
+        LIST_CONFIG_VARS.serve(config_vars),
+        CHANGE_CONFIG_VARS.serve(configure),
     ]
 }
 
@@ -100,18 +147,18 @@ async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {
     Ok(())
 }
 
-async fn check(call: Call, body: Deployment) -> Outcome<Checked> {
-    permitted(&call, call.query()?, body).await?.check(&open(&call, drop).await?).await
+async fn check(call: Call, query: DeployQuery, body: Deployment) -> Outcome<Checked> {
+    permitted(&call, query, body).await?.check(&open(&call, drop).await?).await
 }
 
-async fn deploy(call: Call, body: Deployment) -> Answer {
-    let DeployOptions { settings_from_source, no_cache } = call.query()?;
+async fn deploy(call: Call, query: DeployOptions, body: Deployment) -> Answer {
+    let DeployOptions { settings_from_source, no_cache } = query;
     let (deploy, note) = whole(&call, DeployQuery { settings_from_source }, body).await?;
     submit_with(&call, Order::Deploy(Box::new(deploy)), note, no_cache == Some(true)).await
 }
 
-async fn rehearse(call: Call, body: Deployment) -> Outcome<RehearsalRequest> {
-    let (deploy, note) = whole(&call, call.query()?, body).await?;
+async fn rehearse(call: Call, query: DeployQuery, body: Deployment) -> Outcome<RehearsalRequest> {
+    let (deploy, note) = whole(&call, query, body).await?;
     check_text("note", note.as_ref())?;
     let ctx = open(&call, drop).await?;
     require_archive(&ctx, &deploy).await?;
@@ -146,7 +193,7 @@ pub(crate) async fn permitted(call: &Call, query: DeployQuery, body: Deployment)
     Ok(deploy)
 }
 
-async fn redeploy(call: Call, body: RedeployOptions) -> Answer {
+async fn redeploy(call: Call, body: Redeploy) -> Answer {
     submit_with(&call, Order::Redeploy { rebuild: body.rebuild || body.no_cache }, body.note, body.no_cache).await
 }
 
@@ -174,8 +221,7 @@ async fn config_vars(call: Call) -> Outcome<Listing> {
     hidden::listing(&open(&call, drop).await?).await
 }
 
-async fn cancel(call: Call) -> Outcome<Cancelled> {
-    let wait = waits(&call)?;
+async fn cancel(call: Call, Wait { wait }: Wait) -> Outcome<Cancelled> {
     let ctx = open(&call, drop).await?;
     let (build, release) = crate::deploy::ops::cancel::cancel(&ctx, wait).await?;
     let rehearsal =

@@ -1,7 +1,7 @@
 //! The way of an image from one app to another. The caller needs the same right in both.
 
-use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Reason, Right};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Caller, Endpoint, Operation, Reason, Right};
 use bko_apps_core::promotion::Promotion;
 use bko_apps_core::{preview, validate};
 use kube::ResourceExt as _;
@@ -9,12 +9,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::changes::submit;
+use crate::api::Reported;
 use crate::api::console::{Console, open, signed_in};
-use crate::api::routes::{change, read};
-use crate::api::wire::Reported;
+use crate::deploy::api::bodies::{Promote, PromotionQuery};
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::deploy::ops::promote::{self, Plan};
-use crate::deploy::wire::changes::{Promote, PromotionQuery};
 use crate::ops::{Context, Outcome, because, usage};
 use crate::projects::ops::rights;
 use crate::repositories::api::connection::asker;
@@ -41,21 +40,20 @@ struct Stage {
     release: u32,
 }
 
+const GET_PIPELINE: Operation<(), (), Pipeline> =
+    Operation::get("/api/projects/{project}/pipeline", "getPipeline", VIEWER)
+        .summary("Lists the apps that an app is promoted from and to.");
+pub(crate) const GET_PROMOTION: Operation<PromotionQuery, (), Plan> =
+    Operation::get("/api/projects/{project}/promotion", "getPromotion", VIEWER)
+        .summary("Shows what a promotion would change. Requires the same permission in the other app.");
+pub(crate) const PROMOTE: Operation<(), Promote, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/promotion", "promote", DEVELOPER)
+        .summary("Releases the image that another app runs. Requires the same permission in that app.")
+        .audited_as("Promote")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const PATH: &str = "/api/projects/{project}/promotion";
-    let releases = "Releases the image that another app runs. Requires the same permission in that app.";
-    vec![
-        read("/api/projects/{project}/pipeline", "getPipeline", "Lists the apps that an app is promoted from and to.")
-            .gives(answers!(pipeline)),
-        read(
-            PATH,
-            "getPromotion",
-            "Shows what a promotion would change. Requires the same permission in the other app.",
-        )
-        .with_query::<PromotionQuery>()
-        .gives(answers!(plan)),
-        change(Method::POST, PATH, "promote", "Promote", releases).versioned().takes(answers!(release, body)),
-    ]
+    vec![GET_PIPELINE.serve(pipeline), GET_PROMOTION.serve(plan), PROMOTE.serve(release)]
 }
 
 /// Whether a token that is limited to the target may take the image of `from`. Its owner needs the right there, and
@@ -86,8 +84,8 @@ async fn enter(call: &Call, from: &str, right: Right) -> Outcome {
     rights::ensure(&Context::new(call.state::<Console>()?.client.clone(), from, drop)?).await
 }
 
-async fn plan(call: Call) -> Outcome<Plan> {
-    let (PromotionQuery { from }, ctx) = (call.query()?, open(&call, drop).await?);
+async fn plan(call: Call, PromotionQuery { from }: PromotionQuery) -> Outcome<Plan> {
+    let ctx = open(&call, drop).await?;
     let from = match from {
         Some(from) => Some(from),
         None => Promotion::last(&ctx.app().await?).map(|last| last.from),

@@ -1,31 +1,41 @@
 //! The update of an app's images to the digests that their tags name now. No call waits for a backup or a release.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation};
 
+use crate::api::Reported;
 use crate::api::console::open;
-use crate::api::routes::{Events, change, read};
-use crate::api::wire::Reported;
+use crate::api::routes::Events;
+use crate::data::api::addons::BackupRequest;
 use crate::data::ops::data::update_backups::{self, Progress};
-use crate::data::wire::BackupRequest;
+use crate::deploy::api::bodies::check_text;
 use crate::deploy::ops::image_updates::{self, Plan, Update};
 use crate::deploy::ops::order::Submitted;
-use crate::deploy::wire::changes::check_text;
 use crate::ops::Outcome;
 use crate::repositories::api::connection::asker;
 
+pub(crate) const GET_UPDATE: Operation<(), (), Plan> =
+    Operation::get("/api/projects/{project}/update", "getUpdate", VIEWER)
+        .summary("Shows which image tags of the live release have moved.");
+pub(crate) const BACK_UP_FOR_UPDATE: Operation<(), (), BackupRequest> =
+    Operation::post("/api/projects/{project}/update/backups", "backUpForUpdate", DEVELOPER)
+        .summary("Starts the backups of the volumes and databases that an update could change.")
+        .audited_as("Back up before an update");
+pub(crate) const LIST_UPDATE_BACKUPS: Operation<(), (), Vec<Progress>> =
+    Operation::get("/api/projects/{project}/update/backups/{request}", "listUpdateBackups", VIEWER)
+        .summary("Lists the backups of an update.");
+pub(crate) const UPDATE_IMAGES: Operation<(), Update, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/update", "updateImages", DEVELOPER)
+        .summary("Releases new digests of the app's images.")
+        .audited_as("Update images")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const PATH: &str = "/api/projects/{project}/update";
-    const BACKUPS: &str = "/api/projects/{project}/update/backups";
-    const PROGRESS: &str = "/api/projects/{project}/update/backups/{request}";
-    let backs_up = "Starts the backups of the volumes and databases that an update could change.";
     vec![
-        read(PATH, "getUpdate", "Shows which image tags of the live release have moved.").gives(answers!(plan)),
-        change(Method::POST, BACKUPS, "backUpForUpdate", "Back up before an update", backs_up).gives(answers!(back_up)),
-        read(PROGRESS, "listUpdateBackups", "Lists the backups of an update.").gives(answers!(backups)),
-        change(Method::POST, PATH, "updateImages", "Update images", "Releases new digests of the app's images.")
-            .versioned()
-            .takes(answers!(release, body)),
+        GET_UPDATE.serve(plan),
+        BACK_UP_FOR_UPDATE.serve(back_up),
+        LIST_UPDATE_BACKUPS.serve(backups),
+        UPDATE_IMAGES.serve(release),
     ]
 }
 

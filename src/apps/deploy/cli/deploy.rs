@@ -162,7 +162,7 @@ pub(crate) async fn prepare(
         context.iter().for_each(|context| cli.say(&format!("The source includes all of {}", context.folder.display())));
         let tree = committed.filter(|_| context.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
         let sha256 = upload(cli, &app, &checked, tree).await?;
-        deploy.author = commit.as_ref().filter(|_| checked.accepts_author).map(|commit| commit.author.clone());
+        deploy.author = commit.as_ref().map(|commit| commit.author.clone());
         let blob = Some(Blob { sha256, url: None, r#ref: commit.map(|commit| commit.hash) });
         deploy.source = deploy.source.map(|source| Source { blob, ..source });
     }

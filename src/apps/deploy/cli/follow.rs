@@ -15,9 +15,9 @@ use futures::future::maybe_done;
 use serde_json::{Value, json};
 
 pub(crate) use self::live::Live;
-use crate::api::Backend;
-use crate::api::wire::Cancelled;
+use crate::api::{Backend, Wait};
 use crate::cli::session::Cli;
+use crate::deploy::api::changes::{CANCEL, Cancelled};
 use crate::deploy::ops::follow::Report;
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::ops::{Outcome, failed, instant};
@@ -160,7 +160,7 @@ fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Valu
 
 pub(crate) async fn cancel(cli: &Cli, no_wait: bool) -> Outcome {
     let app = &cli.open().await?;
-    let Cancelled { build, release, rehearsal } = app.cancelled(!no_wait).await?;
+    let Cancelled { build, release, rehearsal } = app.call(CANCEL, &[]).query(&Wait { wait: !no_wait }).send().await?;
     let mut json = json!({"app": app.name(), "build": build, "release": release});
     if let Some(number) = rehearsal {
         json["rehearsal"] = json!(number);

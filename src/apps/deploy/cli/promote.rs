@@ -5,9 +5,10 @@ use serde_json::json;
 
 use super::follow::ChangeArgs;
 use crate::cli::session::Cli;
+use crate::deploy::api::bodies::PromotionQuery;
+use crate::deploy::api::promotions::GET_PROMOTION;
 use crate::deploy::ops::order::Order;
 use crate::deploy::ops::promote::{Plan, Witness};
-use crate::deploy::wire::changes::PromotionQuery;
 use crate::ops::{Outcome, instant};
 use crate::projects::cli::inspect::{short, summary};
 
@@ -25,7 +26,7 @@ pub(crate) struct PromoteArgs {
 
 pub(crate) async fn run(cli: &Cli, PromoteArgs { from, dry_run, change }: PromoteArgs) -> Outcome {
     let (start, app) = (instant(), cli.open().await?);
-    let plan: Plan = app.call("getPromotion", &[])?.query(&PromotionQuery { from }).slow().send().await?;
+    let plan = app.call(GET_PROMOTION, &[]).query(&PromotionQuery { from }).slow().send().await?;
     let text = describe(&plan, app.name());
     if dry_run {
         return cli.print(&plan, &text);

@@ -12,11 +12,13 @@ use crate::api::Backend;
 use crate::cli::session::{Cli, age, cell, list};
 use crate::deploy::ops::cause::Cause;
 use crate::ops::Outcome;
+use crate::projects::api::projects::LIST_RELEASES;
 use crate::projects::cli::inspect::{
     cause_fields, fields, flat, image_name, process_image_names, rehearsal_json, short, version,
 };
 use crate::projects::ops::inspect::Types;
 use crate::projects::ops::kept::original_creation;
+use crate::rehearsals::api::LIST_REHEARSALS;
 
 fn describe(one: &Release) -> Value {
     let mut json = flat(&one.metadata, &one.spec, &one.status, one.phase());
@@ -56,7 +58,7 @@ async fn rehearsals(app: &Backend, releases: &[Release]) -> Outcome<Vec<Rehearsa
     if !releases.iter().any(|release| release.annotations().contains_key(annotation::REHEARSE)) {
         return Ok(Vec::new());
     }
-    Ok(app.call("listRehearsals", &[])?.send().await.unwrap_or_default())
+    Ok(app.call(LIST_REHEARSALS, &[]).send().await.unwrap_or_default())
 }
 
 fn rehearsal<'a>(all: &'a [Rehearsal], release: &Release) -> Option<&'a Rehearsal> {
@@ -72,7 +74,7 @@ pub(crate) async fn run(cli: &Cli, number: Option<u32>) -> Outcome {
         exits.retain(|exit| exit.release == Some(number));
         return show(cli, &release, &types, rehearsal(&all, &release), &exits);
     }
-    let releases = app.releases().await?;
+    let releases = app.call(LIST_RELEASES, &[]).send().await?;
     let all = rehearsals(app, &releases).await?;
     let rows = releases.iter().map(|release| {
         let spec = &release.spec;

@@ -14,6 +14,7 @@ use super::archive::{Archive, Progress, size};
 use super::follow::Live;
 use crate::api::Backend;
 use crate::cli::session::Cli;
+use crate::deploy::api::changes::GET_SOURCE;
 use crate::deploy::ops::store;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, StageKind, usage};
 
@@ -75,7 +76,7 @@ pub(crate) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
 /// Uploads an archive, unless the store has it.
 pub(crate) async fn upload(cli: &Cli, app: &Backend, archive: &Archive) -> Outcome {
     let say = |line: &str| cli.say(line);
-    if app.has_source(&archive.sha256).await? {
+    if app.call(GET_SOURCE, &[&archive.sha256]).slow().send().await?.stored {
         say("The source is already uploaded");
         return Ok(());
     }

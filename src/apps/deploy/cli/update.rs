@@ -12,10 +12,10 @@ use serde_json::json;
 use super::follow::ChangeArgs;
 use crate::api::Backend;
 use crate::cli::session::Cli;
+use crate::data::api::addons::BackupRequest;
 use crate::data::ops::data::update_backups::{Progress, WITHOUT_BACKUP};
-use crate::data::wire::BackupRequest;
+use crate::deploy::api::updates::{BACK_UP_FOR_UPDATE, GET_UPDATE, LIST_UPDATE_BACKUPS, UPDATE_IMAGES};
 use crate::deploy::ops::image_updates::{ImageState, NewDigest, Plan, Update};
-use crate::deploy::ops::order::Submitted;
 use crate::ops::{Outcome, POLL_INTERVAL, failed, instant};
 use crate::projects::cli::inspect::summary;
 
@@ -36,7 +36,7 @@ pub(crate) struct UpdateArgs {
 
 pub(crate) async fn run(cli: &Cli, UpdateArgs { check, no_backup, change }: UpdateArgs) -> Outcome {
     let (start, app) = (instant(), cli.open().await?);
-    let plan: Plan = app.call("getUpdate", &[])?.slow().send().await?;
+    let plan = app.call(GET_UPDATE, &[]).slow().send().await?;
     if check {
         cli.print(&plan, &describe(&plan))?;
         return require_answers(&plan);
@@ -56,7 +56,7 @@ pub(crate) async fn run(cli: &Cli, UpdateArgs { check, no_backup, change }: Upda
     let undo = format!("`bko-install app rollback --data-before v{number} -a {}`", app.name());
     let undo = format!("to return to the images{} from before the update, run {undo}", covers(backups.is_some()));
     let update = Update { release: plan.release, images, backups, note: change.note() };
-    let write = app.reported::<Submitted>(app.call("updateImages", &[])?.json(&update));
+    let write = app.reported(app.call(UPDATE_IMAGES, &[]).json(&update));
     let written = format!("Updating as v{number}; {undo}");
     let Err(failure) = change.carry_out(cli, &app, Box::pin(write), start, Some(&written)).await else { return Ok(()) };
     // A request that was refused, or that has made no release, has changed no data. A failed one is printed already.
@@ -86,10 +86,10 @@ fn require_answers(plan: &Plan) -> Outcome {
 
 /// Backs up all data, and returns the request once every backup is verified.
 async fn back_up(cli: &Cli, app: &Backend) -> Outcome<String> {
-    let BackupRequest { request } = app.call("backUpForUpdate", &[])?.send().await?;
+    let BackupRequest { request } = app.call(BACK_UP_FOR_UPDATE, &[]).send().await?;
     let (mut active, mut said) = (instant(), BTreeMap::new());
     loop {
-        let all: Vec<Progress> = match app.call("listUpdateBackups", &[request.as_str()])?.send().await {
+        let all: Vec<Progress> = match app.call(LIST_UPDATE_BACKUPS, &[request.as_str()]).send().await {
             Ok(all) => all,
             // Minutes may pass, so a server that is away for a moment ends nothing.
             Err(failure) if is_temporary(&failure) && active.elapsed() < IDLE_TIMEOUT => {

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Problem, Reason, Right, Route};
+use bko_api::need::DEVELOPER;
+use bko_api::{Call, Endpoint, Operation, Problem, Reason};
 use bko_apps_core::api::{Access, App};
 use bko_apps_core::config::Config;
 use bko_apps_core::{project, settings_file, sites};
@@ -16,13 +16,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::templates;
+use crate::api::Reported;
 use crate::api::console::open;
-use crate::api::routes::change;
-use crate::api::wire::Reported;
+use crate::deploy::api::bodies::{ConfigChange, DeployQuery, Deployment, check_text};
 use crate::deploy::api::changes::{permitted, submit};
 use crate::deploy::ops::deploy::{Deploy, Settings};
 use crate::deploy::ops::order::{Order, Submitted};
-use crate::deploy::wire::changes::{ConfigChange, DeployQuery, Deployment, check_text};
 use crate::import::summary::PublicHost;
 use crate::import::{self, Summary};
 use crate::ops::{Context, Outcome, because, failed, usage, version};
@@ -87,20 +86,20 @@ struct Stack {
     settings: Settings,
 }
 
+pub(crate) const CHECK_TEMPLATE: Operation<(), (), StackReview> =
+    Operation::get("/api/projects/{project}/templates/{name}", "checkTemplate", DEVELOPER)
+        .summary("Shows what a template would run and publish, without changing anything.");
+pub(crate) const CHECK_COMPOSE: Operation<(), ComposeFile, StackReview> =
+    Operation::post("/api/projects/{project}/stack/check", "checkCompose", DEVELOPER)
+        .summary("Shows what a Compose file would run and publish, without changing anything.");
+pub(crate) const DEPLOY_STACK: Operation<(), StackDeployment, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/stack", "deployStack", DEVELOPER)
+        .summary("Deploys a Compose file or a template, which replaces the app's settings.")
+        .audited_as("Deploy a stack")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let check = |method, path, id, summary| Route::new(method, path, id, Need::Project(Right::Change), summary);
-    let of_file = "Shows what a Compose file would run and publish, without changing anything.";
-    let of_template = "Shows what a template would run and publish, without changing anything.";
-    let deploys = "Deploys a Compose file or a template, which replaces the app's settings.";
-    vec![
-        check(Method::GET, "/api/projects/{project}/templates/{name}", "checkTemplate", of_template)
-            .gives(answers!(check_template)),
-        check(Method::POST, "/api/projects/{project}/stack/check", "checkCompose", of_file)
-            .takes(answers!(check_compose, body)),
-        change(Method::POST, "/api/projects/{project}/stack", "deployStack", "Deploy a stack", deploys)
-            .versioned()
-            .takes(answers!(deploy, body)),
-    ]
+    vec![CHECK_TEMPLATE.serve(check_template), CHECK_COMPOSE.serve(check_compose), DEPLOY_STACK.serve(deploy)]
 }
 
 async fn check_template(call: Call) -> Outcome<StackReview> {

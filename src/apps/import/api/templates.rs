@@ -1,19 +1,20 @@
 //! The catalogue of templates.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Route};
+use bko_api::need::SIGNED_IN;
+use bko_api::{Call, Endpoint, Operation};
 
 use crate::api::console::Console;
 use crate::import::catalogue::{Template, TemplateList};
 use crate::ops::{Outcome, settings};
 use crate::repositories::api::connection::asker;
 
+pub(crate) const LIST_TEMPLATES: Operation<(), (), TemplateList> =
+    Operation::get("/api/templates", "listTemplates", SIGNED_IN).summary("Lists the templates of the catalogue.");
+pub(crate) const GET_TEMPLATE: Operation<(), (), Template> =
+    Operation::get("/api/templates/{name}", "getTemplate", SIGNED_IN).summary("Returns the files of a template.");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let get = |path, id, summary| Route::new(Method::GET, path, id, Need::SignIn, summary);
-    vec![
-        get("/api/templates", "listTemplates", "Lists the templates of the catalogue.").gives(answers!(list)),
-        get("/api/templates/{name}", "getTemplate", "Returns the files of a template.").gives(answers!(template)),
-    ]
+    vec![LIST_TEMPLATES.serve(list), GET_TEMPLATE.serve(template)]
 }
 
 async fn list(call: Call) -> Outcome<TemplateList> {

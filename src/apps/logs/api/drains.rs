@@ -1,34 +1,35 @@
 //! Log drains.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation};
 
+use crate::api::Wait;
 use crate::api::console::open;
-use crate::api::routes::{change, read, waits};
-use crate::api::wire::Wait;
 use crate::logs::ops::drains::{self, Drain, Drains, NewDrain};
 use crate::ops::Outcome;
 
+pub(crate) const LIST_DRAINS: Operation<(), (), Drains> =
+    Operation::get("/api/projects/{project}/drains", "listDrains", VIEWER)
+        .summary("Lists log drains, without their credentials.");
+pub(crate) const ADD_DRAIN: Operation<Wait, NewDrain, Drain> =
+    Operation::post("/api/projects/{project}/drains", "addDrain", DEVELOPER)
+        .summary("Sends the project's logs to a receiver.")
+        .audited_as("Add a log drain");
+pub(crate) const REMOVE_DRAIN: Operation<(), (), Drain> =
+    Operation::delete("/api/projects/{project}/drains/{drain}", "removeDrain", DEVELOPER)
+        .summary("Removes a log drain.")
+        .audited_as("Remove a log drain")
+        .versioned();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects/{project}/drains";
-    const ONE: &str = "/api/projects/{project}/drains/{drain}";
-    vec![
-        read(ALL, "listDrains", "Lists log drains, without their credentials.").gives(answers!(list)),
-        change(Method::POST, ALL, "addDrain", "Add a log drain", "Sends the project's logs to a receiver.")
-            .with_query::<Wait>()
-            .takes(answers!(add, body)),
-        change(Method::DELETE, ONE, "removeDrain", "Remove a log drain", "Removes a log drain.")
-            .versioned()
-            .gives(answers!(remove)),
-    ]
+    vec![LIST_DRAINS.serve(list), ADD_DRAIN.serve(add), REMOVE_DRAIN.serve(remove)]
 }
 
 async fn list(call: Call) -> Outcome<Drains> {
     drains::list(&open(&call, drop).await?).await
 }
 
-async fn add(call: Call, body: NewDrain) -> Outcome<Drain> {
-    let wait = waits(&call)?;
+async fn add(call: Call, Wait { wait }: Wait, body: NewDrain) -> Outcome<Drain> {
     drains::add(&open(&call, drop).await?, body, wait).await
 }
 

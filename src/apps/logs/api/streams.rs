@@ -1,65 +1,90 @@
-//! The progress of a request, and logs. Any replica serves them, since none remembers a follower.
+//! The logs of instances and builds. Any replica serves them, since none remembers a follower.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::response::Response;
-use bko_api::{Call, Content, Endpoint, Route, problem};
-use bko_apps_drains::store::wire as store;
+use bko_api::need::VIEWER;
+use bko_api::{Call, Endpoint, Lines, Operation};
 use bko_base::dns;
-use futures::{FutureExt as _, TryFutureExt as _};
-use schemars::SchemaGenerator;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-use crate::api::console::{Console, open, signed_in};
-use crate::api::feed::{Feed, KEEP_ALIVE};
-use crate::api::routes::{number, read};
-use crate::deploy::ops::follow::Request;
-use crate::logs::ops::logs::{self, Entry, Query, Search, stored};
-use crate::logs::wire::{BuildLinesQuery, BuildLogQuery, Item, Line, LogSearch, LogsQuery, StoredLogSearch};
-use crate::ops::{Context, Event, Outcome, usage};
-use crate::projects::api::projects::release_filter;
+use super::stored::{self, SEARCH_STORED_LOGS};
+use crate::api::console::{Console, signed_in};
+use crate::api::feed::{Feed, KEEP_ALIVE, feeding};
+use crate::api::routes::number;
+use crate::api::stream::{Item, Line};
+use crate::logs::ops::logs::{self, Entry, LogsQuery, Search};
+use crate::ops::{Outcome, usage};
 use crate::projects::ops::inspect;
 
 /// Lines of each instance, for a caller that does not say.
 const TAIL: u32 = 200;
-/// Lines of a search of the log store, for a caller that does not say.
-const STORED_LINES: u32 = 500;
 /// Bytes of the lines that a log begins with, which a console holds to sort them.
 const HISTORY: usize = 2 << 20;
 
+/// Which lines of a build are wanted.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BuildLogQuery {
+    /// Also those to come, until the build ends.
+    #[serde(default)]
+    pub follow: bool,
+    /// Begin with the last so many. Default: all.
+    pub tail: Option<u32>,
+    /// Also the lines about the stream itself.
+    #[serde(default)]
+    pub events: bool,
+}
+
+/// Which lines of instances a window shows.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LogSearch {
+    /// Only those of a process type, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
+    pub of: Option<String>,
+    /// Only those with all of these words, in any case.
+    pub q: Option<String>,
+    /// Also those to come.
+    #[serde(default)]
+    pub follow: bool,
+    /// With `follow`, only those after the line of this `id`.
+    pub after: Option<String>,
+}
+
+/// Which lines of a build a window shows.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BuildLinesQuery {
+    /// Also those to come, until the build ends.
+    #[serde(default)]
+    pub follow: bool,
+    /// Only those after the line of this `id`.
+    #[serde(default)]
+    pub after: u64,
+}
+
+pub(crate) const GET_LOGS: Operation<LogsQuery, (), Lines<Item>> =
+    Operation::get("/api/projects/{project}/logs", "getLogs", VIEWER).summary("Streams the logs of instances.");
+const SEARCH_LOGS: Operation<LogSearch, (), Lines<Item>> =
+    Operation::get("/api/projects/{project}/logs/search", "searchLogs", VIEWER)
+        .summary("Streams the lines of instances that have some words.");
+pub(crate) const GET_BUILD_LOG: Operation<BuildLogQuery, (), Lines<Item>> =
+    Operation::get("/api/projects/{project}/builds/{build}/logs", "getBuildLog", VIEWER)
+        .summary("Streams the log of a build.");
+const GET_BUILD_LINES: Operation<BuildLinesQuery, (), Lines<Item>> =
+    Operation::get("/api/projects/{project}/builds/{build}/lines", "getBuildLines", VIEWER)
+        .summary("Streams the numbered lines of a build.");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let follows = "Streams the progress of a change, and its report.";
-    let searches = "Streams the lines of instances that have some words.";
-    let numbered = "Streams the numbered lines of a build.";
-    let of_instances = read("/api/projects/{project}/logs", "getLogs", "Streams the logs of instances.");
-    let of_build = read("/api/projects/{project}/builds/{build}/logs", "getBuildLog", "Streams the log of a build.");
-    let lines = read("/api/projects/{project}/builds/{build}/lines", "getBuildLines", numbered);
-    let stored = read("/api/projects/{project}/logs/stored", "searchStoredLogs", "Searches the log store.");
     vec![
-        stream(read("/api/projects/{project}/requests/{handle}", "followRequest", follows), request),
-        stream(of_instances.with_query::<LogsQuery>(), logs),
-        stream(read("/api/projects/{project}/logs/search", "searchLogs", searches).with_query::<LogSearch>(), search),
-        stream(stored.with_query::<StoredLogSearch>(), search_stored),
-        stream(of_build.with_query::<BuildLogQuery>(), build_log),
-        stream(lines.with_query::<BuildLinesQuery>(), build_lines),
+        GET_LOGS.stream_encoded(logs),
+        SEARCH_LOGS.stream_encoded(search),
+        SEARCH_STORED_LOGS.stream_encoded(stored::search),
+        GET_BUILD_LOG.stream_encoded(build_log),
+        GET_BUILD_LINES.stream_encoded(build_lines),
     ]
-}
-
-fn stream<F: Future<Output = Outcome<Response>> + Send + 'static>(route: Route, handler: fn(Call) -> F) -> Endpoint {
-    let lines = Content::Lines(SchemaGenerator::subschema_for::<Item>);
-    route.with(Content::Nothing, lines, move |call, _| handler(call).map_err(problem).boxed())
-}
-
-/// The project, with its events going into the feed.
-pub(crate) async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
-    let (sink, feed) = (feed.clone(), feed.clone());
-    let room = move || {
-        let feed = feed.clone();
-        async move { feed.room().await }.boxed()
-    };
-    let ctx = open(call, drop).await?.paced(move |event| sink.push(Item::Event(event)), room);
-    ctx.app().await?;
-    Ok(ctx)
 }
 
 /// What is followed may be silent for long. Else the first line is awaited, so that a failure has its status.
@@ -67,39 +92,29 @@ fn patience(follows: bool) -> Duration {
     if follows { Duration::ZERO } else { KEEP_ALIVE }
 }
 
-async fn request(call: Call) -> Outcome<Response> {
-    let feed = Feed::of(&call, true);
-    let (mut request, sink) = (Request::resume(&feeding(&call, &feed).await?, call.parameter("handle"))?, feed.clone());
-    let shown_release = release_filter(&call);
-    let work = async move {
-        let mut report = request.follow_advising(|advice| sink.push(Item::Advice(advice))).await?;
-        report.info.live = report.info.live.map(shown_release);
-        sink.push(Item::Report(Box::new(report)));
-        Ok(())
-    };
-    feed.answer(work, patience(true)).await
-}
-
-async fn logs(call: Call) -> Outcome<Response> {
-    let LogsQuery { process, follow, tail, total, since, events, format: _ } = call.query()?;
-    let process = process.filter(|name| !name.is_empty());
-    if process.as_ref().is_some_and(|name| !dns::is_label(name)) {
+async fn logs(call: Call, mut query: LogsQuery) -> Outcome<Response> {
+    query.process.take_if(|name| name.is_empty());
+    if query.process.as_ref().is_some_and(|name| !dns::is_label(name)) {
         return Err(usage("process: expected the name of a process type, such as web"));
     }
-    if since.is_some_and(|time| time.as_second() < 0) {
+    if query.since.is_some_and(|time| time.as_second() < 0) {
         return Err(usage("since: expected a time after 1970"));
     }
-    let feed = Feed::of(&call, events);
+    if query.total.is_none() && query.since.is_none() {
+        query.tail.get_or_insert(TAIL);
+    }
+    let (feed, follow) = (Feed::of(&call, query.events), query.follow);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
-    let (tail, listing) =
-        (tail.or((total.is_none() && since.is_none()).then_some(TAIL)), call.state::<Console>()?.listing(&ctx.name));
-    let query = Query { process, follow, tail, total, since, room: signed_in(&call).map(|_| HISTORY), listing };
-    let work = async move { logs::of_instances(&ctx, &query, |entry| sink.send(Item::Entry(entry))).await };
+    let listing = call.state::<Console>()?.listing(&ctx.name);
+    let max_bytes = if signed_in(&call).is_some() { HISTORY } else { usize::MAX };
+    let work = async move {
+        logs::of_instances(&ctx, &query, max_bytes, &listing, |entry| sink.send(Item::Entry(entry))).await
+    };
     feed.answer(work, patience(follow)).await
 }
 
-async fn build_log(call: Call) -> Outcome<Response> {
-    let (BuildLogQuery { follow, tail, events }, number) = (call.query()?, number(&call, "build")?);
+async fn build_log(call: Call, query: BuildLogQuery) -> Outcome<Response> {
+    let (BuildLogQuery { follow, tail, events }, number) = (query, number(&call, "build")?);
     let feed = Feed::of(&call, events);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     inspect::build(&ctx, number).await?;
@@ -107,8 +122,8 @@ async fn build_log(call: Call) -> Outcome<Response> {
     feed.answer(work, patience(follow)).await
 }
 
-async fn search(call: Call) -> Outcome<Response> {
-    let LogSearch { of, q, follow, after } = call.query()?;
+async fn search(call: Call, query: LogSearch) -> Outcome<Response> {
+    let LogSearch { of, q, follow, after } = query;
     let search = Search::new(of.as_deref(), q.as_deref(), follow, after.as_deref())?;
     let feed = Feed::of(&call, !follow);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
@@ -121,46 +136,8 @@ async fn search(call: Call) -> Outcome<Response> {
     feed.answer(work, patience(follow)).await
 }
 
-async fn search_stored(call: Call) -> Outcome<Response> {
-    let search = stored_search(call.query()?)?;
-    let feed = Feed::of(&call, true);
-    let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
-    let found = stored::find(&ctx, &search).await?;
-    let work = async move {
-        let warnings = stored::warnings(&found);
-        for store::StoredLine { time, instance, pod, text } in found.lines {
-            let line = Line { id: None, time: Some(time), instance: Some(instance), pod: Some(pod), text };
-            sink.send(Item::Line(line)).await?;
-        }
-        for warning in warnings {
-            sink.send(Item::Event(Event::Warning(warning))).await?;
-        }
-        Ok(())
-    };
-    feed.answer(work, KEEP_ALIVE).await
-}
-
-/// An empty parameter counts as absent, since a form sends its empty fields too.
-fn stored_search(query: StoredLogSearch) -> Outcome<store::Search> {
-    let given = |value: Option<String>| value.filter(|value| !value.is_empty());
-    let time = |name, text| given(text).map(|text| stored::parse_time(name, &text)).transpose();
-    let of = given(query.of);
-    let mut names = of.iter().flat_map(|of| of.splitn(2, '/')).map(str::to_owned);
-    let words = query.q.iter().flat_map(|words| words.split_whitespace()).map(str::to_owned);
-    let search = store::Search {
-        process: names.next(),
-        pod: names.next(),
-        texts: words.chain(given(query.text)).collect(),
-        since: time("since", query.since)?,
-        until: time("until", query.until)?,
-        limit: query.limit.unwrap_or(STORED_LINES),
-    };
-    search.validate().map_err(usage)?;
-    Ok(search)
-}
-
-async fn build_lines(call: Call) -> Outcome<Response> {
-    let (BuildLinesQuery { follow, after }, number) = (call.query()?, number(&call, "build")?);
+async fn build_lines(call: Call, query: BuildLinesQuery) -> Outcome<Response> {
+    let (BuildLinesQuery { follow, after }, number) = (query, number(&call, "build")?);
     let feed = Feed::of(&call, false);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     inspect::build(&ctx, number).await?;

@@ -8,10 +8,12 @@ use bko_apps_drains::target::{Format, format_advice};
 use bko_base::table;
 use clap::{Args, Subcommand};
 
+use crate::api::Wait;
 use crate::cli::session::{Cli, age};
 use crate::deploy::cli::file;
-use crate::logs::ops::drains::{Drain, NewDrain, SWITCH_ON};
+use crate::logs::ops::drains::{Drain, NewDrain, SWITCH_ON, check_name};
 use crate::ops::{Event, Outcome, usage};
+use crate::logs::api::drains::{ADD_DRAIN, LIST_DRAINS, REMOVE_DRAIN};
 
 /// No sender can tell that a receiver of syslog misreads it.
 const FRAMING: &str = "Note: each message is prefixed with its length. A receiver that splits at line breaks drops such messages \
@@ -57,7 +59,7 @@ pub(crate) struct AddArgs {
 pub(crate) async fn run(cli: &Cli, verb: DrainVerb) -> Outcome {
     match verb {
         DrainVerb::List => {
-            let all = cli.open().await?.drains().await?;
+            let all = cli.open().await?.call(LIST_DRAINS, &[]).send().await?;
             if all.enabled == Some(false) && all.drains.is_empty() {
                 cli.say(&format!("Note: {SWITCH_ON}"));
             }
@@ -66,7 +68,7 @@ pub(crate) async fn run(cli: &Cli, verb: DrainVerb) -> Outcome {
         DrainVerb::Add(args) => {
             let (wait, new) = (!args.no_wait, args.drain()?);
             let (app, is_chosen, url) = (cli.open().await?, new.format.is_some(), new.url.clone());
-            let drain = app.add_drain(new, wait).await?;
+            let drain = app.call(ADD_DRAIN, &[]).query(&Wait { wait }).json(&new).send().await?;
             if !is_chosen && drain.format == Format::Syslog.name() {
                 cli.say(FRAMING);
             }
@@ -83,7 +85,10 @@ pub(crate) async fn run(cli: &Cli, verb: DrainVerb) -> Outcome {
             cli.print(&drain, &rows(std::slice::from_ref(&drain)))
         }
         DrainVerb::Remove { name } => {
-            let drain = cli.open().await?.remove_drain(&name).await?;
+            let app = cli.open().await?;
+            // A path is logged, and a URL that was typed for the name may hold a password.
+            check_name(&name).map_err(usage)?;
+            let drain = app.call(REMOVE_DRAIN, &[&name]).send().await?;
             cli.print(&drain, &format!("Removed drain {name}."))
         }
     }

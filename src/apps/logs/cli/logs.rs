@@ -16,11 +16,12 @@ use clap::builder::NonEmptyStringValueParser;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use crate::api::Backend;
+use crate::api::stream::{Item, Line};
+use crate::api::{Backend, Follower};
 use crate::cli::session::Cli;
+use crate::logs::api::stored::{SEARCH_STORED_LOGS, StoredLogSearch, parse_time};
 use crate::logs::colour;
-use crate::logs::ops::logs::{Entry, Query, stored};
-use crate::logs::wire::StoredLogSearch;
+use crate::logs::ops::logs::{Entry, LogsQuery};
 use crate::ops::{Outcome, usage};
 
 /// With `--follow`, lines newer than this come from the instances, since the store may not have them yet.
@@ -47,9 +48,11 @@ pub(crate) struct LogsArgs {
     num: Option<u32>,
     /// Search the stored logs from this time on, such as 2h, 3d or 2026-03-02T14:00Z. They include past instances, crashes, releases and failed requests
     #[arg(long, value_name = "TIME", conflicts_with_all = ["build", "tail"])]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     since: Option<String>,
     /// Search the stored logs up to this time
     #[arg(long, value_name = "TIME", conflicts_with_all = ["build", "tail", "follow"])]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     until: Option<String>,
     /// Search the stored logs for lines that contain this literal text, ignoring case
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["build", "tail"], allow_hyphen_values = true)]
@@ -60,8 +63,6 @@ pub(crate) struct LogsArgs {
 }
 
 pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
-    let since = args.since.as_deref().map(|text| stored::parse_time("--since", text)).transpose()?;
-    let until = args.until.as_deref().map(|text| stored::parse_time("--until", text)).transpose()?;
     if let Some(name) = args.process.as_deref().and_then(respelled) {
         let failure = usage("--process: expected the name of a process type, which has only a-z, 0-9 and -");
         return Err(failure.hint(format!("try --process {name}")));
@@ -78,7 +79,7 @@ pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
         args.process = Some(process);
     }
     let has_colour = std::io::stdout().is_terminal() && args.terminal.colour(&cli.global);
-    let is_search = since.is_some() || until.is_some() || args.grep.is_some();
+    let is_search = args.since.is_some() || args.until.is_some() || args.grep.is_some();
     let show = |Entry { time, instance: name, pod, message: line }| {
         if cli.json {
             return cli.show(&json!({"instance": name, "pod": pod, "line": line, "time": time.to_string()}), "");
@@ -88,13 +89,18 @@ pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
         report::print(&format!("{time:.3} {} | {line}", printable(&name)))
     };
     if is_search {
-        return search(cli, app, &args, (since, until), show).await;
+        return search(cli, app, &args, show).await;
     }
     if std::io::stdout().is_terminal() && !cli.json {
         cli.say("Showing the current instances. To search past ones, add --since 2h.");
     }
-    let query =
-        Query { process: args.process, follow: args.follow, tail: args.tail, total: args.num, ..Query::default() };
+    let query = LogsQuery {
+        process: args.process,
+        follow: args.follow,
+        tail: args.tail,
+        total: args.num,
+        ..LogsQuery::default()
+    };
     app.logs(&query, show).await
 }
 
@@ -135,29 +141,22 @@ fn lasting_name(instance: &str, pod: &str) -> String {
 }
 
 /// Prints the stored lines that match, and with `--follow` the live ones after them.
-async fn search(
-    cli: &Cli,
-    app: &Backend,
-    args: &LogsArgs,
-    (since, until): (Option<Timestamp>, Option<Timestamp>),
-    show: impl Fn(Entry) -> Outcome,
-) -> Outcome {
-    let live_from = args.follow.then(|| stored::parse_time("--follow", STORE_DELAY)).transpose()?;
-    let live_from = live_from.map(|time| since.map_or(time, |since| since.max(time)));
-    let search = StoredLogSearch {
+async fn search(cli: &Cli, app: &Backend, args: &LogsArgs, show: impl Fn(Entry) -> Outcome) -> Outcome {
+    let mut search = StoredLogSearch {
         of: args.process.clone(),
         text: args.grep.clone(),
-        since: since.map(|time| time.to_string()),
-        until: live_from.or(until).map(|time| time.to_string()),
+        since: args.since.clone(),
+        until: args.until.clone(),
         limit: Some(args.num.unwrap_or(MAX_LINES)),
         ..StoredLogSearch::default()
     };
+    let live_from = args.follow.then(|| end_before_live_lines(&mut search)).transpose()?;
     let is_empty = AtomicBool::new(true);
     let show_stored = |entry| {
         is_empty.store(false, Ordering::Relaxed);
         show(entry)
     };
-    app.stored_logs(&search, show_stored).await?;
+    stored_lines(app, &search, show_stored).await?;
     if live_from.is_none() {
         if is_empty.into_inner() {
             cli.say("No stored log line matches. Check the time range, and any --process or --grep. New lines are searchable after a few seconds.");
@@ -174,8 +173,37 @@ async fn search(
     let show_live = |entry: Entry| {
         if colour::plain(&entry.message).to_lowercase().contains(&wanted) { show(entry) } else { Ok(()) }
     };
-    let query = Query { process: args.process.clone(), follow: true, since: live_from, ..Query::default() };
+    let query = LogsQuery { process: args.process.clone(), follow: true, since: live_from, ..LogsQuery::default() };
     app.logs(&query, show_live).await
+}
+
+/// Ends a search where the live lines take over, and returns that time. Both bounds are fixed by this machine's clock,
+/// so that the range is never reversed.
+fn end_before_live_lines(search: &mut StoredLogSearch) -> Outcome<Timestamp> {
+    let since = search.since.as_deref().map(|text| parse_time("since", text)).transpose()?;
+    let stored_until = parse_time("until", STORE_DELAY)?;
+    let live_from = since.map_or(stored_until, |since| since.max(stored_until));
+    (search.since, search.until) = (since.map(|time| time.to_string()), Some(live_from.to_string()));
+    Ok(live_from)
+}
+
+/// The lines of the log store that match a search, oldest first.
+async fn stored_lines(app: &Backend, search: &StoredLogSearch, emit: impl Fn(Entry) -> Outcome) -> Outcome {
+    let mut follower = Follower::new(app, false);
+    // An answer that was cut off is requested again, and repeats the lines up to `shown`.
+    let (mut latest, mut shown) = (None, None);
+    while let Some(item) = follower.next(|| app.call(SEARCH_STORED_LOGS, &[]).query(search)).await? {
+        match item {
+            Item::Began(_) => shown = latest,
+            Item::Line(Line { time: Some(time), instance, pod, text, .. }) if Some(time) > shown => {
+                latest = Some(time);
+                let (instance, pod) = (instance.unwrap_or_default(), pod.unwrap_or_default());
+                emit(Entry { time, instance, pod, message: text })?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// What `--process` can name today: the app's process types and add-ons, and the platform's own sources.

@@ -7,7 +7,6 @@ mod listing;
 mod merged;
 mod search;
 mod sources;
-pub(crate) mod stored;
 
 use bko_apps_core::api::label;
 use bko_apps_core::job;
@@ -21,7 +20,7 @@ use kube::api::LogParams;
 
 pub(crate) use self::listing::Listing;
 pub(crate) use self::merged::of_instances;
-pub(crate) use self::merged::{Entry, Query};
+pub(crate) use self::merged::{Entry, LogsQuery};
 pub(crate) use self::search::Search;
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, Reason, SILENCE_TIMEOUT, ask, because, instant};
 use crate::processes::ops::instances::{has_ended, state};

@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_server_that_is_absent_is_told_from_one_that_is_down() {
-        let problem = |status, text| bko_api::problem(refusal(StatusCode::from_u16(status).unwrap(), text));
+        let problem = |status, text| refusal(StatusCode::from_u16(status).unwrap(), text).into_problem();
         let off = problem(404, r#"{"message": "services \"prometheus\" not found", "details": {"kind": "services"}}"#);
         assert!(off.reason == Reason::Refused && off.hint.unwrap().contains("prometheus.enabled=true"));
         for (status, text) in [(503, r#"{"message": "no endpoints"}"#), (502, "no endpoints")] {

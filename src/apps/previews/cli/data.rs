@@ -9,7 +9,8 @@ use crate::api::Backend;
 use crate::cli::session::{Cli, age, cell};
 use crate::deploy::cli::file;
 use crate::ops::{Outcome, usage};
-use crate::previews::ops::data::{DataConsent, NewDataConsent, PreviewData};
+use crate::previews::api::{LIST_PREVIEW_DATA, ALLOW_PREVIEW_DATA, REVOKE_PREVIEW_DATA};
+use crate::previews::ops::data::{DataConsent, NewDataConsent};
 
 #[derive(Subcommand)]
 pub(super) enum DataVerb {
@@ -41,7 +42,7 @@ pub(super) enum DataVerb {
 pub(super) async fn run(cli: &Cli, app: &Backend, verb: DataVerb) -> Outcome {
     let name = app.name();
     let (call, next) = match verb {
-        DataVerb::List => (app.call("listPreviewData", &[])?, None),
+        DataVerb::List => (app.call(LIST_PREVIEW_DATA, &[]), None),
         DataVerb::Allow { parent, scrub, database, into } => {
             let text = file::text_at(&scrub);
             let scrub = text.map_err(|error| usage(format!("cannot read {}: {error}", scrub.display())))?;
@@ -49,16 +50,16 @@ pub(super) async fn run(cli: &Cli, app: &Backend, verb: DataVerb) -> Outcome {
                 "New previews get the data after you run `bko-install app previews on --data-from {name} -a \
                      {parent}`."
             );
-            (app.call("allowPreviewData", &[&parent])?.json(&NewDataConsent { database, into, scrub }), Some(next))
+            (app.call(ALLOW_PREVIEW_DATA, &[&parent]).json(&NewDataConsent { database, into, scrub }), Some(next))
         }
         DataVerb::Revoke { parent } => {
             let next = format!(
                 "Existing previews keep their copies. Remove them with `bko-install app previews off -a {parent}`."
             );
-            (app.call("revokePreviewData", &[&parent])?, Some(next))
+            (app.call(REVOKE_PREVIEW_DATA, &[&parent]), Some(next))
         }
     };
-    let all: PreviewData = call.send().await?;
+    let all = call.send().await?;
     let row = |one: &DataConsent| {
         let hash = cell(one.scrub_sha256.get(..12));
         [one.app.clone(), one.database.clone(), one.into.clone(), hash, cell(one.by.as_ref()), age(one.at.as_ref())]

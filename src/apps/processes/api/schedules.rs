@@ -1,29 +1,32 @@
 //! The runs of schedules. `getProject` has their status.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint};
+use bko_api::need::DEVELOPER;
+use bko_api::{Call, Endpoint, Operation};
 use bko_apps_core::api::{ScheduleStatus, ScheduledRun};
 
 use crate::api::console::open;
-use crate::api::routes::change;
 use crate::ops::Outcome;
 use crate::processes::ops::schedules;
 
+pub(crate) const START_RUN: Operation<(), (), ScheduledRun> =
+    Operation::post("/api/projects/{project}/schedules/{process}/run", "startRun", DEVELOPER)
+        .summary("Starts a run of a schedule now.")
+        .audited_as("Start a scheduled run");
+pub(crate) const STOP_RUN: Operation<(), (), ScheduledRun> =
+    Operation::post("/api/projects/{project}/schedules/{process}/stop", "stopRun", DEVELOPER)
+        .summary("Stops the current run of a schedule.")
+        .audited_as("Stop a scheduled run");
+pub(crate) const PAUSE_SCHEDULE: Operation<(), (), ScheduleStatus> =
+    Operation::post("/api/projects/{project}/schedules/{process}/pause", "pauseSchedule", DEVELOPER)
+        .summary("Pauses a schedule until it is resumed.")
+        .audited_as("Pause a schedule");
+pub(crate) const RESUME_SCHEDULE: Operation<(), (), ScheduleStatus> =
+    Operation::post("/api/projects/{project}/schedules/{process}/resume", "resumeSchedule", DEVELOPER)
+        .summary("Resumes a paused schedule.")
+        .audited_as("Resume a schedule");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const RUN: &str = "/api/projects/{project}/schedules/{process}/run";
-    const STOP: &str = "/api/projects/{project}/schedules/{process}/stop";
-    const PAUSE: &str = "/api/projects/{project}/schedules/{process}/pause";
-    const RESUME: &str = "/api/projects/{project}/schedules/{process}/resume";
-    vec![
-        change(Method::POST, RUN, "startRun", "Start a scheduled run", "Starts a run of a schedule now.")
-            .gives(answers!(start)),
-        change(Method::POST, STOP, "stopRun", "Stop a scheduled run", "Stops the current run of a schedule.")
-            .gives(answers!(stop)),
-        change(Method::POST, PAUSE, "pauseSchedule", "Pause a schedule", "Pauses a schedule until it is resumed.")
-            .gives(answers!(pause)),
-        change(Method::POST, RESUME, "resumeSchedule", "Resume a schedule", "Resumes a paused schedule.")
-            .gives(answers!(resume)),
-    ]
+    vec![START_RUN.serve(start), STOP_RUN.serve(stop), PAUSE_SCHEDULE.serve(pause), RESUME_SCHEDULE.serve(resume)]
 }
 
 async fn start(call: Call) -> Outcome<ScheduledRun> {

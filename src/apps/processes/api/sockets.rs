@@ -1,74 +1,89 @@
-//! Commands, shells, dumps and tunnels. Each enters only a pod that it finds in the project of its path.
+//! Commands, shells and the tunnel to an app. Each enters only a pod that it finds in the project of its path.
 
-use axum::http::Method;
-use bko_api::socket::Socket;
-use bko_api::{Call, Endpoint, Reason};
-use bko_apps_core::bindings::AddonKind;
-use futures::{StreamExt as _, stream};
+use bko_api::need::DEVELOPER;
+use bko_api::socket::{Socket, WindowSize};
+use bko_api::{Call, Endpoint, Operation, WebSocket};
 use kube::ResourceExt as _;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
+use crate::api::NoDetails;
 use crate::api::console::open;
-use crate::api::routes::change;
-use crate::data::api::addons::named;
-use crate::data::ops::addons::import::{self, Imported};
-use crate::data::ops::addons::server::{self, Server};
 use crate::data::ops::volumes;
-use crate::ops::{Context, Event, Outcome, because, failed, usage};
+use crate::ops::{Context, Event, Outcome, usage};
 use crate::processes::ops::exec::{self, End, while_open};
 use crate::processes::ops::instances;
 use crate::processes::ops::one_off::{self, Input, SHELL};
-use crate::processes::wire::{
-    AddonLogin, CommandEnd, CommandStart, DumpFormat, ExportStart, ImportEnd, ImportStart, NoDetails,
-};
 
 /// Buildpacks put their programs on the `PATH` through their launcher.
 const BEST_SHELL: &str = "shell=$(command -v bash) || shell=/bin/sh; launcher=/cnb/lifecycle/launcher; \
     [ -x $launcher ] && exec $launcher -- \"$shell\"; exec \"$shell\"";
 
+/// A command, and what it is joined to.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct CommandStart {
+    /// Its words. One that has a space in it is a line for a shell. For an add-on, the arguments of its client.
+    pub command: Vec<String>,
+    /// What it gets as input.
+    pub input: Input,
+    /// The size of the terminal, if it gets one.
+    pub size: Option<WindowSize>,
+    /// Only of a shell: an instance such as `web.2`, or a process type.
+    pub instance: Option<String>,
+    /// Only of a one-off command: the process type whose image, variables, user and files it gets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+}
+
+/// How a command has ended.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CommandEnd {
+    /// Its exit code. It is 126 or 127 for a program that cannot be run or found.
+    pub exit_code: i32,
+    /// Why it could not start.
+    pub error: Option<String>,
+    /// Where it ran.
+    pub pod: String,
+    /// Of a shell: the name of that instance.
+    pub instance: Option<String>,
+    /// Of a one-off command: the release that it ran in.
+    pub release: Option<u32>,
+}
+
+pub(crate) const RUN_COMMAND: Operation<(), CommandStart, WebSocket<CommandEnd>> =
+    Operation::get("/api/projects/{project}/run", "runCommand", DEVELOPER)
+        .summary("Runs a command in a new instance.")
+        .audited_as("Run a command");
+pub(crate) const OPEN_SHELL: Operation<(), CommandStart, WebSocket<CommandEnd>> =
+    Operation::get("/api/projects/{project}/shell", "openShell", DEVELOPER)
+        .summary("Opens a shell in a running instance.")
+        .audited_as("Open a shell");
+pub(crate) const OPEN_VOLUME_SHELL: Operation<(), CommandStart, WebSocket<CommandEnd>> =
+    Operation::get("/api/projects/{project}/volumes/{volume}/shell", "openVolumeShell", DEVELOPER)
+        .summary("Runs a shell in a new pod that mounts the volume.")
+        .audited_as("Open a volume");
+pub(crate) const CONNECT_TO_APP: Operation<(), NoDetails, WebSocket<NoDetails>> =
+    Operation::get("/api/projects/{project}/tunnel", "connectToApp", DEVELOPER)
+        .summary("Relays one connection to `web`.")
+        .audited_as("Connect to an app");
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const VOLUME_SHELL: &str = "/api/projects/{project}/volumes/{volume}/shell";
-    const APP_TUNNEL: &str = "/api/projects/{project}/tunnel";
-    const CLIENT: &str = "/api/projects/{project}/resources/{kind}/{name}/client";
-    const IMPORT: &str = "/api/projects/{project}/resources/{kind}/{name}/import";
-    const EXPORT: &str = "/api/projects/{project}/resources/{kind}/{name}/export";
-    const TUNNEL: &str = "/api/projects/{project}/resources/{kind}/{name}/tunnel";
-    const LOGIN: &str = "/api/projects/{project}/resources/{kind}/{name}/login";
-    let socket = |path, id, label, summary| change(Method::GET, path, id, label, summary);
     vec![
-        socket("/api/projects/{project}/run", "runCommand", "Run a command", "Runs a command in a new instance.")
-            .connects(answers!(run, socket)),
-        socket("/api/projects/{project}/shell", "openShell", "Open a shell", "Opens a shell in a running instance.")
-            .connects(answers!(shell, socket)),
-        socket(VOLUME_SHELL, "openVolumeShell", "Open a volume", "Runs a shell in a new pod that mounts the volume.")
-            .connects(answers!(volume_shell, socket)),
-        socket(APP_TUNNEL, "connectToApp", "Connect to an app", "Relays one connection to `web`.")
-            .connects(answers!(to_app, socket)),
-        socket(CLIENT, "openClient", "Open an add-on's client", "Runs psql, valkey-cli or redis-cli.")
-            .connects(answers!(client, socket)),
-        socket(IMPORT, "importDatabase", "Import a dump", "Loads all of a dump, or none of it.")
-            .connects(answers!(load, socket)),
-        socket(EXPORT, "exportDatabase", "Export a database", "Downloads a dump.").connects(answers!(export, socket)),
-        socket(TUNNEL, "connectToResource", "Connect to an add-on", "Relays one connection to its server.")
-            .connects(answers!(to_addon, socket)),
-        change(
-            Method::POST,
-            LOGIN,
-            "revealLogin",
-            "Reveal an add-on's password",
-            "Returns an add-on's URL, with its password.",
-        )
-        .gives(answers!(login)),
+        RUN_COMMAND.connect(run),
+        OPEN_SHELL.connect(shell),
+        OPEN_VOLUME_SHELL.connect(volume_shell),
+        CONNECT_TO_APP.connect(to_app),
     ]
 }
 
 /// The project of the path, whose events go to the client.
-async fn project(call: &Call, socket: &Socket) -> Outcome<Context> {
+pub(crate) async fn project(call: &Call, socket: &Socket) -> Outcome<Context> {
     let client = socket.output.clone();
     open(call, move |event| client.report(&event)).await
 }
 
-fn ended(end: End, pod: String) -> CommandEnd {
+pub(crate) fn ended(end: End, pod: String) -> CommandEnd {
     let (exit_code, error) = match end {
         End::Code(code) => (code, None),
         End::NotStarted(code, why) => (code, Some(why)),
@@ -76,11 +91,11 @@ fn ended(end: End, pod: String) -> CommandEnd {
     CommandEnd { exit_code, error, pod, ..CommandEnd::default() }
 }
 
-fn refuse_instance(start: &CommandStart) -> Outcome {
+pub(crate) fn refuse_instance(start: &CommandStart) -> Outcome {
     if start.instance.is_some() { Err(usage("instance: this parameter applies only to a shell")) } else { Ok(()) }
 }
 
-fn refuse_process(start: &CommandStart) -> Outcome {
+pub(crate) fn refuse_process(start: &CommandStart) -> Outcome {
     if start.process.is_some() {
         Err(usage("process: this parameter applies only to a one-off command"))
     } else {
@@ -127,76 +142,10 @@ async fn volume_shell(call: Call, start: CommandStart, mut socket: Socket) -> Ou
     Ok(ended(end, pod))
 }
 
-/// The add-on of the path, if it has a server.
-fn served(call: &Call) -> Outcome<(AddonKind, &str)> {
-    let (kind, name) = named(call)?;
-    server::endpoint(kind).map(|_| (kind, name))
-}
-
-async fn server(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
-    let ((kind, name), ctx) = (served(call)?, project(call, socket).await?);
-    let server = Server::of(&ctx, kind, name).await?;
-    Ok((ctx, server))
-}
-
-async fn database(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
-    if !named(call)?.0.is_database() {
-        return Err(because(Reason::NotFound, "only Postgres and MariaDB add-ons have dumps"));
-    }
-    server(call, socket).await
-}
-
-async fn client(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<CommandEnd> {
-    refuse_instance(&start)?;
-    refuse_process(&start)?;
-    let (ctx, server) = server(&call, &socket).await?;
-    let command = exec::sized(server.client(start.command), start.size.filter(|_| start.input == Input::Terminal));
-    let end = exec::exec(&ctx, (&server.pod, Some(server.container)), command, start.input, &mut socket).await?;
-    Ok(ended(end, server.pod))
-}
-
-async fn load(call: Call, start: ImportStart, mut socket: Socket) -> Outcome<ImportEnd> {
-    let (ctx, server) = database(&call, &socket).await?;
-    socket.output.ready(json!({"input": Input::Stream})).await;
-    // The client may first back the database up, and no transaction must be open meanwhile.
-    let first = socket.input.next().await?.ok_or_else(|| usage("the dump is empty"))?;
-    let rest = stream::try_unfold(socket.input, |mut input| async move {
-        Outcome::Ok(input.next().await?.map(|chunk| (chunk, input)))
-    });
-    let chunks = stream::iter([Ok(first)]).chain(rest).boxed();
-    let loaded = import::load_chunks(&ctx, &server, chunks, start.format == DumpFormat::Custom, start.replace).await;
-    loaded.map(|Imported { bytes, warnings }| ImportEnd { bytes, warnings })
-}
-
-async fn export(call: Call, start: ExportStart, mut socket: Socket) -> Outcome<NoDetails> {
-    let (ctx, server) = database(&call, &socket).await?;
-    let command = server.dump(if start.format == DumpFormat::Custom { "custom" } else { "plain" });
-    match exec::exec(&ctx, (&server.pod, Some(server.container)), command, Input::None, &mut socket).await? {
-        End::Code(0) => Ok(NoDetails {}),
-        End::Code(code) => {
-            let program = if named(&call)?.0 == AddonKind::MariaDb { "mariadb-dump" } else { "pg_dump" };
-            Err(failed(format!("{program} exited with code {code}")).hint("see the lines above for the cause"))
-        }
-        End::NotStarted(_, why) => Err(failed(why)),
-    }
-}
-
 /// Each connection looks for an instance, so that a tunnel outlasts a deploy.
 async fn to_app(call: Call, _: NoDetails, mut socket: Socket) -> Outcome<NoDetails> {
     let ctx = project(&call, &socket).await?;
     ctx.may_stream("portforward").await?;
     let (pod, port) = instances::web(&ctx).await?;
     while_open(socket.closed.clone(), exec::forward(&ctx, (&pod, port), &mut socket)).await.map(|()| NoDetails {})
-}
-
-async fn to_addon(call: Call, _: NoDetails, mut socket: Socket) -> Outcome<NoDetails> {
-    let (ctx, server) = server(&call, &socket).await?;
-    ctx.may_stream("portforward").await?;
-    let target = (server.pod.as_str(), server::endpoint(named(&call)?.0)?.port);
-    while_open(socket.closed.clone(), exec::forward(&ctx, target, &mut socket)).await.map(|()| NoDetails {})
-}
-
-async fn login(call: Call) -> Outcome<AddonLogin> {
-    let (kind, name) = served(&call)?;
-    Ok(AddonLogin { url: server::url(&open(&call, drop).await?, kind, name).await? })
 }

@@ -10,8 +10,8 @@ use super::{remote, terminal};
 use crate::cli::session::Cli;
 use crate::logs::colour;
 use crate::ops::Outcome;
+use crate::processes::api::sockets::{CommandStart, RUN_COMMAND};
 use crate::processes::ops::one_off::Input;
-use crate::processes::wire::CommandStart;
 
 #[derive(Args)]
 pub(crate) struct RunArgs {
@@ -38,6 +38,6 @@ pub(crate) async fn run(cli: &Cli, args: RunArgs) -> Outcome<u8> {
     let has_colour = !cli.json && std::io::stdout().is_terminal() && args.terminal.colour(&cli.global);
     let lines = if has_colour { colour::coloured } else { colour::plain };
     let start = CommandStart { command: args.command, input, process: args.process, ..CommandStart::default() };
-    let end = remote::run(cli, app.call("runCommand", &[])?, start, Some(lines)).await?;
+    let end = remote::run(cli, app.call(RUN_COMMAND, &[]), start, Some(lines)).await?;
     remote::conclude(cli, &end, json!({"app": app.name(), "release": end.release}))
 }

@@ -3,8 +3,9 @@
 use std::future::pending;
 use std::io::{self, IsTerminal as _, Write};
 
+use bko_api::WebSocket;
 use bko_api::socket::{CHUNK, WindowSize};
-use bko_api_client::{Operation, Received, Session, SessionInput};
+use bko_api_client::{Received, Request, Session, SessionInput};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{report, screen};
 use bko_runtime::os::Stops;
@@ -18,8 +19,8 @@ use super::terminal::{Raw, pass_input};
 use crate::cli::session::Cli;
 use crate::logs::colour;
 use crate::ops::{Outcome, failed};
+use crate::processes::api::sockets::{CommandEnd, CommandStart};
 use crate::processes::ops::one_off::Input;
-use crate::processes::wire::{CommandEnd, CommandStart};
 
 /// Makes a line safe for a terminal.
 pub(crate) type Filter = fn(&str) -> String;
@@ -71,7 +72,10 @@ impl Printer {
 }
 
 /// Does the work with a socket until it ends or the user interrupts it, and closes the socket.
-pub(crate) async fn attend<T>(mut session: Session, work: impl AsyncFnOnce(&mut Session) -> Outcome<T>) -> Outcome<T> {
+pub(crate) async fn attend<E, T>(
+    mut session: Session<E>,
+    work: impl AsyncFnOnce(&mut Session<E>) -> Outcome<T>,
+) -> Outcome<T> {
     let mut stops = Stops::listen()?;
     let result = tokio::select! {
         result = work(&mut session) => result,
@@ -82,7 +86,7 @@ pub(crate) async fn attend<T>(mut session: Session, work: impl AsyncFnOnce(&mut 
 }
 
 /// The next thing that is no event. Those are shown.
-pub(crate) async fn next<T: DeserializeOwned>(cli: &Cli, session: &mut Session) -> Outcome<Received<T>> {
+pub(crate) async fn next<T: DeserializeOwned>(cli: &Cli, session: &mut Session<T>) -> Outcome<Received<T>> {
     loop {
         match session.next().await? {
             Received::Event(event) => bko_base::json::from_value(&event).into_iter().for_each(cli.events()),
@@ -92,7 +96,12 @@ pub(crate) async fn next<T: DeserializeOwned>(cli: &Cli, session: &mut Session) 
 }
 
 /// Runs a command. Without a terminal its output goes through `lines`, if there is such a filter.
-pub(crate) async fn run(cli: &Cli, call: Operation, start: CommandStart, lines: Option<Filter>) -> Outcome<CommandEnd> {
+pub(crate) async fn run(
+    cli: &Cli,
+    call: Request<(), CommandStart, WebSocket<CommandEnd>>,
+    start: CommandStart,
+    lines: Option<Filter>,
+) -> Outcome<CommandEnd> {
     let start = CommandStart { size: (start.input == Input::Terminal).then(window), ..start };
     let end = attend(call.connect(&start).await?, async |session| converse(cli, session, lines).await).await?;
     // A command that did not start cannot say why.
@@ -109,7 +118,7 @@ pub(crate) fn conclude(cli: &Cli, end: &CommandEnd, mut result: Value) -> Outcom
     Ok(u8::try_from(end.exit_code).unwrap_or(1))
 }
 
-async fn converse(cli: &Cli, session: &mut Session, lines: Option<Filter>) -> Outcome<CommandEnd> {
+async fn converse(cli: &Cli, session: &mut Session<CommandEnd>, lines: Option<Filter>) -> Outcome<CommandEnd> {
     let (mut output, mut errors) = (Printer::output(cli, Input::None, lines), Printer::errors());
     let (mut typing, mut _raw): (LocalBoxFuture<'_, Failure>, _) = (pending().boxed_local(), None);
     loop {

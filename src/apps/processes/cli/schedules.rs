@@ -13,6 +13,7 @@ use serde_json::json;
 use crate::api::Backend;
 use crate::cli::session::{Cli, cell};
 use crate::ops::{Outcome, failed};
+use crate::processes::api::schedules::{PAUSE_SCHEDULE, RESUME_SCHEDULE, START_RUN, STOP_RUN};
 
 /// Between two looks at a run, which may take hours.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -65,7 +66,7 @@ pub(crate) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
         ScheduleVerb::List => list(cli, &app.info().await?.status),
         ScheduleVerb::Run { process, wait } => start(cli, app, &process, wait).await,
         ScheduleVerb::Pause { process } => {
-            let status: ScheduleStatus = app.call("pauseSchedule", &[&process])?.send().await?;
+            let status = app.call(PAUSE_SCHEDULE, &[&process]).send().await?;
             if status.running.is_some() {
                 cli.say(&format!(
                     "Note: the current run continues; `bko-install app schedules stop {process}` stops it"
@@ -75,12 +76,12 @@ pub(crate) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
             cli.print(&status, &format!("The cron job {process} is paused until you run {resume}."))
         }
         ScheduleVerb::Resume { process } => {
-            let status: ScheduleStatus = app.call("resumeSchedule", &[&process])?.send().await?;
+            let status = app.call(RESUME_SCHEDULE, &[&process]).send().await?;
             let due = next(&status, Clock::default().now()).map(|next| format!(" Its next run is due {next}."));
             cli.print(&status, &format!("The cron job {process} is resumed.{}", due.unwrap_or_default()))
         }
         ScheduleVerb::Stop { process, wait } => {
-            let mut run: ScheduledRun = app.call("stopRun", &[&process])?.send().await?;
+            let mut run = app.call(STOP_RUN, &[&process]).send().await?;
             if wait {
                 run = ended(app, &process, run).await?;
             }
@@ -91,7 +92,7 @@ pub(crate) async fn run(cli: &Cli, args: ScheduleArgs) -> Outcome {
 }
 
 async fn start(cli: &Cli, app: &Backend, process: &str, wait: bool) -> Outcome {
-    let run: ScheduledRun = app.call("startRun", &[process])?.send().await?;
+    let run = app.call(START_RUN, &[process]).send().await?;
     let logs = format!("`bko-install app logs -a {} -p {process}`", app.name());
     let begun = format!("A run of {process} has started. {logs} shows its output.");
     if !wait {

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{remote, terminal};
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
-use crate::processes::wire::CommandStart;
+use crate::processes::api::sockets::{CommandStart, OPEN_SHELL, OPEN_VOLUME_SHELL};
 
 #[derive(Args)]
 pub(crate) struct ShellArgs {
@@ -30,13 +30,13 @@ pub(crate) struct VolumeShellArgs {
 pub(crate) async fn in_volume(cli: &Cli, VolumeShellArgs { name, command }: VolumeShellArgs) -> Outcome<u8> {
     let app = cli.open().await?;
     let start = CommandStart { command, input: terminal::detect(!cli.json), ..CommandStart::default() };
-    let end = remote::run(cli, app.call("openVolumeShell", &[&name])?, start, None).await?;
+    let end = remote::run(cli, app.call(OPEN_VOLUME_SHELL, &[&name]), start, None).await?;
     remote::conclude(cli, &end, json!({"app": app.name(), "volume": name}))
 }
 
 pub(crate) async fn run(cli: &Cli, ShellArgs { instance, command }: ShellArgs) -> Outcome<u8> {
     let app = cli.open().await?;
     let start = CommandStart { command, input: terminal::detect(!cli.json), instance, ..CommandStart::default() };
-    let end = remote::run(cli, app.call("openShell", &[])?, start, None).await?;
+    let end = remote::run(cli, app.call(OPEN_SHELL, &[]), start, None).await?;
     remote::conclude(cli, &end, json!({"app": app.name(), "instance": end.instance}))
 }

@@ -1,31 +1,37 @@
 //! Kept projects. Who destroyed an app has lost the role there, so these handlers check rights themselves.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Right, Route, authorise};
+use bko_api::need::{ADMIN, SIGNED_IN};
+use bko_api::{Call, Endpoint, Need, Operation, Right, authorise};
 
+use crate::api::Reported;
 use crate::api::console::{Console, context, open, signed_in};
 use crate::api::routes::Events;
-use crate::api::wire::{Destruction, Reported};
 use crate::ops::Outcome;
+use crate::projects::api::bodies::Destruction;
 use crate::projects::ops::kept::{self, KeptProject, Remains};
 use crate::projects::ops::lifecycle;
 
+pub(crate) const GET_REMAINS: Operation<(), (), Remains> =
+    Operation::get("/api/projects/{project}/remains", "getRemains", ADMIN)
+        .summary("Lists what destroying the app would keep and what it would remove.");
+pub(crate) const LIST_KEPT_PROJECTS: Operation<(), (), Vec<KeptProject>> =
+    Operation::get("/api/kept-projects", "listKeptProjects", SIGNED_IN)
+        .summary("Lists the projects visible to the caller whose app is destroyed and whose data is kept.");
+pub(crate) const GET_KEPT_PROJECT: Operation<(), (), KeptProject> =
+    Operation::get("/api/kept-projects/{project}", "getKeptProject", SIGNED_IN)
+        .summary("Returns what a kept project contains, to its viewers and to the admin who destroyed its app.");
+pub(crate) const DELETE_KEPT_PROJECT: Operation<(), (), Reported<Destruction>> =
+    Operation::delete("/api/kept-projects/{project}", "deleteKeptProject", SIGNED_IN)
+        .summary("Deletes a kept project's data, for its admins and for the admin who destroyed its app.")
+        .audited_as("Delete a destroyed app's data")
+        .ends_project();
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ONE: &str = "/api/kept-projects/{project}";
-    let known = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
-    let all = "Lists the projects visible to the caller whose app is destroyed and whose data is kept.";
-    let one = "Returns what a kept project contains, to its viewers and to the admin who destroyed its app.";
-    let deletes = "Deletes a kept project's data, for its admins and for the admin who destroyed its app.";
-    let (admin, outlives) =
-        (Need::Project(Right::Manage), "Lists what destroying the app would keep and what it would remove.");
     vec![
-        Route::new(Method::GET, "/api/projects/{project}/remains", "getRemains", admin, outlives)
-            .gives(answers!(remains)),
-        known(Method::GET, "/api/kept-projects", "listKeptProjects", all).gives(answers!(list)),
-        known(Method::GET, ONE, "getKeptProject", one).gives(answers!(get)),
-        Route { ends_project: true, ..known(Method::DELETE, ONE, "deleteKeptProject", deletes) }
-            .audited_as("Delete a destroyed app's data")
-            .gives(answers!(delete)),
+        GET_REMAINS.serve(remains),
+        LIST_KEPT_PROJECTS.serve(list),
+        GET_KEPT_PROJECT.serve(get),
+        DELETE_KEPT_PROJECT.serve(delete),
     ]
 }
 

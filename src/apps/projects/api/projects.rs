@@ -3,61 +3,79 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_api::need::{ADMIN, PLATFORM_ADMIN, SIGNED_IN, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Reason, Right};
 use bko_apps_core::api::{App, Build, ProcessStatus, Release, ReleaseSpec};
 use bko_apps_core::{project, sites};
 
 use crate::api::console::{Console, context, open, signed_in};
-use crate::api::routes::{Events, number, read, waits};
-use crate::api::wire::{
-    CreatedProject, Destruction, NewProject, Project, ReleaseDetail, Reported, RootConsent, RootEffect, Size,
-    Versioned, Wait,
-};
+use crate::api::routes::{Events, number};
+use crate::api::{Reported, Versioned, Wait};
 use crate::ops::{Context, Event, Outcome, because, settings, version};
 use crate::previews::ops as previews;
 use crate::processes::ops::instances::{self, Instances};
+use crate::projects::api::bodies::{
+    CreatedProject, Destruction, NewProject, Project, ReleaseDetail, RootConsent, RootEffect, Size,
+};
 use crate::projects::ops::inspect::{self, Info};
 use crate::projects::ops::lifecycle::{self, Created};
 use crate::projects::ops::{claim, kept, rights, root};
 
+pub(crate) const LIST_PROJECTS: Operation<(), (), Vec<Project>> =
+    Operation::get("/api/projects", "listProjects", SIGNED_IN).summary("Lists the projects that the caller may view.");
+pub(crate) const CREATE_PROJECT: Operation<Wait, NewProject, Reported<CreatedProject>> =
+    Operation::post("/api/projects", "createProject", PLATFORM_ADMIN)
+        .summary(
+            "Creates a project, or repairs an existing one. The installation's creators can create a new project, and \
+             become its admin.",
+        )
+        .audited_as("Create an app")
+        .begins_project();
+pub(crate) const GET_PROJECT: Operation<(), (), Versioned<Info>> = bko_api::console::get_project();
+pub(crate) const DESTROY_PROJECT: Operation<Destruction, (), Reported<Destruction>> =
+    Operation::delete("/api/projects/{project}", "destroyProject", ADMIN)
+        .summary("Deletes a project's app, and its grants.")
+        .audited_as("Destroy an app")
+        .versioned()
+        .ends_project();
+pub(crate) const ALLOW_ROOT: Operation<(), RootConsent, RootEffect> =
+    Operation::put("/api/projects/{project}/root", "allowRoot", PLATFORM_ADMIN)
+        .summary("Allows or forbids a project's images to run as root.")
+        .audited_as("Allow or forbid root");
+const LIST_PROCESSES: Operation<(), (), BTreeMap<String, ProcessStatus>> =
+    Operation::get("/api/projects/{project}/processes", "listProcesses", VIEWER)
+        .summary("Counts the instances of each process type.");
+pub(crate) const LIST_INSTANCES: Operation<(), (), Instances> =
+    Operation::get("/api/projects/{project}/instances", "listInstances", VIEWER).summary("Lists instances.");
+pub(crate) const LIST_BUILDS: Operation<(), (), Vec<Build>> =
+    Operation::get("/api/projects/{project}/builds", "listBuilds", VIEWER)
+        .summary("Lists the retained builds, newest first.");
+pub(crate) const GET_BUILD: Operation<(), (), Build> =
+    Operation::get("/api/projects/{project}/builds/{build}", "getBuild", VIEWER)
+        .summary("Returns a build with its steps.");
+pub(crate) const LIST_RELEASES: Operation<(), (), Vec<Release>> =
+    Operation::get("/api/projects/{project}/releases", "listReleases", VIEWER)
+        .summary("Lists the retained releases, newest first.");
+pub(crate) const GET_RELEASE: Operation<(), (), ReleaseDetail> =
+    Operation::get("/api/projects/{project}/releases/{release}", "getRelease", VIEWER)
+        .summary("Returns a release, and what it changed.");
+const LIST_SIZES: Operation<(), (), Vec<Size>> =
+    Operation::get("/api/sizes", "listSizes", SIGNED_IN).summary("Lists the sizes of instances.");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects";
-    const ONE: &str = "/api/projects/{project}";
-    let (platform, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
-    let destroys = Route::new(Method::DELETE, ONE, "destroyProject", admin, "Deletes a project's app, and its grants.");
-    let makes = "Creates a project, or repairs an existing one. The installation's creators can create a new project, and \
-         become its admin.";
-    let root = "Allows or forbids a project's images to run as root.";
     vec![
-        Route::new(Method::GET, ALL, "listProjects", Need::SignIn, "Lists the projects that the caller may view.")
-            .gives(answers!(list)),
-        Route { begins_project: true, ..Route::new(Method::POST, ALL, "createProject", platform, makes) }
-            .audited_as("Create an app")
-            .with_query::<Wait>()
-            .takes(answers!(create, body)),
-        read(ONE, "getProject", "Returns a project's status.").gives(answers!(info)),
-        Route { ends_project: true, ..destroys }
-            .audited_as("Destroy an app")
-            .versioned()
-            .with_query::<Destruction>()
-            .gives(answers!(destroy)),
-        Route::new(Method::PUT, "/api/projects/{project}/root", "allowRoot", platform, root)
-            .audited_as("Allow or forbid root")
-            .takes(answers!(allow_root, body)),
-        read("/api/projects/{project}/processes", "listProcesses", "Counts the instances of each process type.")
-            .gives(answers!(processes)),
-        read("/api/projects/{project}/instances", "listInstances", "Lists instances.").gives(answers!(instances)),
-        read("/api/projects/{project}/builds", "listBuilds", "Lists the retained builds, newest first.")
-            .gives(answers!(builds)),
-        read("/api/projects/{project}/builds/{build}", "getBuild", "Returns a build with its steps.")
-            .gives(answers!(build)),
-        read("/api/projects/{project}/releases", "listReleases", "Lists the retained releases, newest first.")
-            .gives(answers!(releases)),
-        read("/api/projects/{project}/releases/{release}", "getRelease", "Returns a release, and what it changed.")
-            .gives(answers!(release)),
-        Route::new(Method::GET, "/api/sizes", "listSizes", Need::SignIn, "Lists the sizes of instances.")
-            .gives(answers!(sizes)),
+        LIST_PROJECTS.serve(list),
+        CREATE_PROJECT.serve(create),
+        GET_PROJECT.serve(info),
+        DESTROY_PROJECT.serve(destroy),
+        ALLOW_ROOT.serve(allow_root),
+        LIST_PROCESSES.serve(processes),
+        LIST_INSTANCES.serve(instances),
+        LIST_BUILDS.serve(builds),
+        GET_BUILD.serve(build),
+        LIST_RELEASES.serve(releases),
+        GET_RELEASE.serve(release),
+        LIST_SIZES.serve(sizes),
     ]
 }
 
@@ -73,8 +91,8 @@ fn project_of(app: &App) -> Option<&str> {
     app.metadata.name.as_deref().filter(|name| app.metadata.namespace == Some(project::namespace(name)))
 }
 
-async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject>> {
-    let (events, wait) = (Events::default(), waits(&call)?);
+async fn create(call: Call, Wait { wait }: Wait, body: NewProject) -> Outcome<Reported<CreatedProject>> {
+    let events = Events::default();
     let ctx = context(&call, &body.name, events.sink())?;
     let created = match signed_in(&call) {
         Some(caller) if !caller.may(Right::ManagePlatform, None) => create_own(&call, &ctx, body.inherit, wait).await?,
@@ -126,8 +144,8 @@ async fn info(call: Call) -> Outcome<Versioned<Info>> {
     Ok(Versioned { value: Info { live: info.live.map(release_filter(&call)), ..info }, version })
 }
 
-async fn destroy(call: Call) -> Outcome<Reported<Destruction>> {
-    let (events, asked) = (Events::default(), call.query::<Destruction>()?);
+async fn destroy(call: Call, asked: Destruction) -> Outcome<Reported<Destruction>> {
+    let events = Events::default();
     let ctx = open(&call, events.sink()).await?;
     lifecycle::destroy_as(&ctx, signed_in(&call), asked.delete_data, || Ok(())).await?;
     Ok(events.with(asked))

@@ -1,9 +1,10 @@
 //! What pages ask again and again. All viewers of a project share one snapshot of it.
 
-use bko_api::{Call, Endpoint, Reason};
+use bko_api::need::VIEWER;
+use bko_api::{Call, Endpoint, Operation, Reason};
 
 use crate::api::console::{context, snapshot, snapshot_with};
-use crate::api::routes::{number, read};
+use crate::api::routes::number;
 use crate::deploy::ops::follow::Request;
 use crate::deploy::ops::rollback::undone;
 use crate::deploy::ops::variables;
@@ -14,31 +15,29 @@ use crate::ops::{Context, Outcome, because};
 use crate::projects::ops::inspect::{no_build, no_release};
 use crate::projects::view::overview::Overview;
 
+const GET_APP_OVERVIEW: Operation<(), (), Overview> =
+    Operation::get("/api/projects/{project}/overview", "getAppOverview", VIEWER)
+        .summary("Returns an app's status, with its releases and builds.");
+const GET_REQUEST_STATE: Operation<(), (), RequestState> =
+    Operation::get("/api/projects/{project}/requests/{handle}/state", "getRequestState", VIEWER)
+        .summary("Returns the progress of a change.");
+const GET_BUILD_TIMELINE: Operation<(), (), Timeline> =
+    Operation::get("/api/projects/{project}/builds/{build}/timeline", "getBuildTimeline", VIEWER)
+        .summary("Returns the timeline of a build's steps.");
+const GET_RELEASE_CHANGES: Operation<(), (), ReleaseChanges> =
+    Operation::get("/api/projects/{project}/releases/{release}/changes", "getReleaseChanges", VIEWER)
+        .summary("Returns what a release changed.");
+const CHECK_ROLLBACK: Operation<RollbackQuery, (), ReleaseChanges> =
+    Operation::get("/api/projects/{project}/rollback", "checkRollback", VIEWER)
+        .summary("Returns what a rollback would change.");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![
-        read(
-            "/api/projects/{project}/overview",
-            "getAppOverview",
-            "Returns an app's status, with its releases and builds.",
-        )
-        .gives(answers!(overview)),
-        read("/api/projects/{project}/requests/{handle}/state", "getRequestState", "Returns the progress of a change.")
-            .gives(answers!(request)),
-        read(
-            "/api/projects/{project}/builds/{build}/timeline",
-            "getBuildTimeline",
-            "Returns the timeline of a build's steps.",
-        )
-        .gives(answers!(timeline)),
-        read(
-            "/api/projects/{project}/releases/{release}/changes",
-            "getReleaseChanges",
-            "Returns what a release changed.",
-        )
-        .gives(answers!(release)),
-        read("/api/projects/{project}/rollback", "checkRollback", "Returns what a rollback would change.")
-            .with_query::<RollbackQuery>()
-            .gives(answers!(rollback)),
+        GET_APP_OVERVIEW.serve(overview),
+        GET_REQUEST_STATE.serve(request),
+        GET_BUILD_TIMELINE.serve(timeline),
+        GET_RELEASE_CHANGES.serve(release),
+        CHECK_ROLLBACK.serve(rollback),
     ]
 }
 
@@ -75,8 +74,8 @@ async fn release(call: Call) -> Outcome<ReleaseChanges> {
     Ok(changes)
 }
 
-async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
-    let (RollbackQuery { release }, now) = (call.query()?, snapshot(&call).await?);
+async fn rollback(call: Call, RollbackQuery { release }: RollbackQuery) -> Outcome<ReleaseChanges> {
+    let now = snapshot(&call).await?;
     let none = || because(Reason::NotFound, "no earlier release was live").hint("specify one of the retained releases");
     let number = release.or_else(|| rollback_target(&now)).ok_or_else(none)?;
     let (live, to) =

@@ -1,22 +1,21 @@
 //! Adds to a printed status what the status itself cannot report. Shell.
 //!
-//! An earlier console lacks these operations, and a kubeconfig may lack the rights. Neither fails a verb.
+//! A kubeconfig may lack the rights for these operations, which must not fail a verb.
 
-use bko_api_client::Operation;
+use bko_api_client::Request;
 use bko_engine::cli::report;
 
 use crate::api::{Backend, Connection};
 use crate::cli::session::age;
-use crate::ops::Outcome;
+use crate::projects::api::health::{GET_CONTROLLER_STATE, LIST_FAILED_RESOURCES};
 use crate::projects::ops::health::{ControllerState, FailedAddon};
 
 /// Warns if the statuses of an app and its add-ons are stale, also with `--quiet`. Returns whether they are.
 pub(crate) async fn warn_if_stale(app: &Backend) -> bool {
-    check_controller(app.call("getControllerState", &[])).await
+    check_controller(app.call(GET_CONTROLLER_STATE, &[])).await
 }
 
-async fn check_controller(call: Outcome<Operation>) -> bool {
-    let Ok(call) = call else { return false };
+async fn check_controller(call: Request<(), (), ControllerState>) -> bool {
     let Ok(ControllerState { stale_since: Some(since) }) = call.send().await else { return false };
     report::complain(&format!(
         "warning: this status is stale, because the controller has not run for {}. `bko-install app ps` shows \
@@ -35,8 +34,8 @@ pub(crate) struct Health {
 impl Health {
     /// Reads the health, and warns if the statuses are stale.
     pub(crate) async fn read(connection: &Connection) -> Self {
-        let failed = async { connection.call("listFailedResources").ok()?.send().await.ok() };
-        let (is_stale, failed) = tokio::join!(check_controller(connection.call("getControllerState")), failed);
+        let failed = connection.call(LIST_FAILED_RESOURCES).send();
+        let (is_stale, failed) = tokio::join!(check_controller(connection.call(GET_CONTROLLER_STATE)), failed);
         Self { is_stale, failed: failed.unwrap_or_default() }
     }
 

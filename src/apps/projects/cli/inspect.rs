@@ -24,10 +24,15 @@ use crate::deploy::ops::cause::Cause;
 use crate::deploy::ops::follow::progress::activity;
 use crate::ops::{Outcome, ready};
 use crate::processes::cli::exits;
+use crate::projects::api::kept::LIST_KEPT_PROJECTS;
+use crate::projects::api::projects::{GET_BUILD, LIST_BUILDS, LIST_INSTANCES, LIST_PROJECTS};
 use crate::projects::ops::inspect::{Info, scaling_warning, source_warning};
 use crate::projects::ops::kept::original_creation;
+use crate::rehearsals::api::GET_REHEARSAL;
 use crate::routing::cli::domains::describe;
 use crate::routing::ops::domains;
+use crate::settings::api::GET_APP_SETTINGS;
+use crate::settings::ops::process::ProcessSettings;
 
 pub(crate) fn version(number: Option<u32>) -> String {
     cell(number.map(|number| format!("v{number}")))
@@ -168,22 +173,16 @@ pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
 /// That of the latest release, if it has one. An earlier Role knows no rehearsals, and that must fail no other verb.
 pub(crate) async fn latest_rehearsal(app: &Backend, status: &AppStatus) -> Option<Rehearsal> {
     let seen = status.rehearsal.as_ref().filter(|seen| Some(seen.release) == status.latest_release)?;
-    app.call("getRehearsal", &[&seen.number.to_string()]).ok()?.send().await.ok()
-}
-
-/// An earlier console does not give them, and that must not fail `info`.
-async fn settings(app: &Backend) -> Option<Value> {
-    app.call("getAppSettings", &[]).ok()?.send().await.ok()
+    app.call(GET_REHEARSAL, &[&seen.number.to_string()]).send().await.ok()
 }
 
 /// The least and the most instances of each process type with `autoscale`.
-fn autoscaled(settings: &Value) -> Option<String> {
-    let range = |one: &Value| {
-        let (name, scale) = (one["name"].as_str()?, &one["autoscale"]);
-        Some(format!("{name} {} to {} instances", scale["min"].as_i64()?, scale["max"].as_i64()?))
-    };
-    let each = Vec::from_iter(settings["processes"].as_array()?.iter().filter_map(range));
-    (!each.is_empty()).then(|| each.join(", "))
+fn autoscaled(processes: &[ProcessSettings]) -> Option<String> {
+    let ranges = processes.iter().filter_map(|process| {
+        let scale = process.autoscale.as_ref()?;
+        Some(format!("{} {} to {} instances", process.name, scale.min, scale.max))
+    });
+    crate::cli::session::list(&Vec::from_iter(ranges))
 }
 
 pub(crate) async fn info(cli: &Cli) -> Outcome {
@@ -193,10 +192,11 @@ pub(crate) async fn info(cli: &Cli) -> Outcome {
     if warn_if_stale(app).await {
         json["stale"] = true.into();
     }
-    if let Some(ranges) = settings(app).await.as_ref().and_then(autoscaled) {
+    let settings = app.call(GET_APP_SETTINGS, &[]).send().await.ok();
+    if let Some(ranges) = settings.and_then(|settings| autoscaled(&settings.processes)) {
         text += &format!("\nAutoscale  {ranges}");
     }
-    // An earlier console or Role knows no add-ons, and that must not fail this verb.
+    // A kubeconfig's Role may not allow reading add-ons, and that must not fail this verb.
     let addons = app.addons().await.unwrap_or_default();
     for (at, one) in addons.iter().enumerate() {
         let (label, attached) =
@@ -233,7 +233,7 @@ pub(crate) async fn info(cli: &Cli) -> Outcome {
 
 pub(crate) async fn list(cli: &Cli) -> Outcome {
     let connection = cli.connect().await?;
-    let apps = connection.projects().await?;
+    let apps = connection.call(LIST_PROJECTS).send().await?;
     let health = Health::read(&connection).await;
     let (mut described, mut rows) = (Vec::new(), Vec::new());
     for app in apps {
@@ -253,8 +253,8 @@ pub(crate) async fn list(cli: &Cli) -> Outcome {
         rows.push([name, format!("{phase:?}{faults}"), version(live), ready, cell(url), age]);
     }
     let mut text = table::plain(["NAME", "PHASE", "RELEASE", "PROCESSES", "URL", "AGE"], rows);
-    // An earlier console knows no kept projects, and a kubeconfig may lack the right to list namespaces.
-    let kept = if cli.json { Vec::new() } else { connection.kept_projects().await.unwrap_or_default() };
+    // A kubeconfig may lack the right to list namespaces.
+    let kept = if cli.json { Vec::new() } else { connection.call(LIST_KEPT_PROJECTS).send().await.unwrap_or_default() };
     if !kept.is_empty() {
         text = format!("{}\n\n{}", text.trim_end(), super::kept::listing(&kept));
     }
@@ -300,10 +300,10 @@ pub(crate) async fn builds(cli: &Cli, number: Option<u32>) -> Outcome {
     const HEAD: [&str; 7] = ["BUILD", "PHASE", "REVISION", "CACHED", "TIME", "AGE", "RESULT"];
     let app = &cli.open().await?;
     let Some(number) = number else {
-        let builds = app.builds().await?;
+        let builds = app.call(LIST_BUILDS, &[]).send().await?;
         return cli.show(&builds.iter().map(build_json).collect(), &table::plain(HEAD, builds.iter().map(build_row)));
     };
-    let build = app.build(number).await?;
+    let build = app.call(GET_BUILD, &[&number.to_string()]).send().await?;
     let status = build.status.clone().unwrap_or_default();
     let mut parts = vec![table::plain(HEAD, [build_row(&build)])];
     if !status.steps.is_empty() {
@@ -321,7 +321,7 @@ pub(crate) async fn builds(cli: &Cli, number: Option<u32>) -> Outcome {
 }
 
 pub(crate) async fn ps(cli: &Cli) -> Outcome {
-    let all = cli.open().await?.instances().await?;
+    let all = cli.open().await?.call(LIST_INSTANCES, &[]).send().await?;
     all.asleep.iter().for_each(|notice| cli.say(&format!("Note: {notice}")));
     let has_own_images = all.instances.iter().any(|one| one.image.is_some());
     let (mut json, mut rows) = (Vec::new(), Vec::new());
@@ -367,9 +367,10 @@ mod tests {
 
     #[test]
     fn the_range_of_autoscale_is_shown() {
-        let (web, worker) = (json!({"name": "web", "autoscale": {"min": 2, "max": 8}}), json!({"name": "worker"}));
-        assert_eq!(autoscaled(&json!({"processes": [web, worker]})).as_deref(), Some("web 2 to 8 instances"));
-        assert_eq!(autoscaled(&json!({"processes": [worker]})), None);
+        let process = |name, spec| ProcessSettings::of(name, &bko_base::json::from_value(&spec).unwrap());
+        let both = [process("web", json!({"autoscale": {"min": 2, "max": 8}})), process("worker", json!({}))];
+        assert_eq!(autoscaled(&both).as_deref(), Some("web 2 to 8 instances"));
+        assert_eq!(autoscaled(&both[1..]), None);
     }
 
     #[test]

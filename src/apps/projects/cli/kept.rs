@@ -5,11 +5,12 @@ use serde_json::json;
 
 use crate::cli::session::{Cli, age, cell};
 use crate::ops::Outcome;
+use crate::projects::api::kept::LIST_KEPT_PROJECTS;
 use crate::projects::ops::kept::{KeptProject, ProjectPart};
 
 /// `app list --kept`.
 pub(crate) async fn list(cli: &Cli) -> Outcome {
-    let kept = cli.connect().await?.kept_projects().await?;
+    let kept = cli.connect().await?.call(LIST_KEPT_PROJECTS).send().await?;
     let json = kept.iter().map(|it| {
         json!({"app": it.name, "namespace": it.namespace, "destroyedAt": it.destroyed_at, "destroyedBy": it.destroyed_by})
     });

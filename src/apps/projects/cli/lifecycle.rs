@@ -10,9 +10,12 @@ use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::ops::{Outcome, refused};
 use crate::processes::cli::terminal::confirm;
+use crate::projects::api::bodies::{Destruction, RootConsent};
 use crate::projects::ops::kept::Remains;
 use crate::projects::ops::lifecycle::Created;
 use crate::projects::ops::root::{self, Effect};
+use crate::projects::api::projects::{ALLOW_ROOT, DESTROY_PROJECT};
+use crate::projects::api::kept::{DELETE_KEPT_PROJECT, GET_REMAINS};
 
 #[derive(Args)]
 pub(crate) struct DestroyArgs {
@@ -26,7 +29,7 @@ pub(crate) struct DestroyArgs {
 
 pub(crate) async fn create(cli: &Cli, name: Option<String>, no_wait: bool, inherit: bool) -> Outcome {
     let app = &Cli { app: name.or(cli.app.clone()), ..cli.clone() }.open().await?;
-    let created = app.create_inheriting(!no_wait, inherit).await?;
+    let created = app.create(!no_wait, inherit).await?;
     let mut text = creation(app, &created);
     let Created { is_new, repository, inherited, .. } = created;
     let mut json =
@@ -65,7 +68,7 @@ pub(crate) async fn create_if_missing(cli: &Cli, app: &Backend) -> Outcome {
             failure.hint(format!("create the app again with that data: `bko-install app create {}`", app.name()))
         );
     }
-    match app.create(true).await {
+    match app.create(true, false).await {
         Ok(created) => cli.say(&creation(app, &created)),
         // The deploy tells which right is lacking.
         Err(_) if why == Some(Reason::Forbidden) => {}
@@ -77,12 +80,12 @@ pub(crate) async fn create_if_missing(cli: &Cli, app: &Backend) -> Outcome {
 pub(crate) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {
     let app = &cli.open().await?;
     let (name, space) = (app.name(), app.namespace());
-    // An earlier console has no such list, and whoever may not read it may still be allowed to destroy.
-    let remains = if args.delete_data { None } else { app.remains().await.ok() };
+    // Whoever may not read this list may still be allowed to destroy.
+    let remains = if args.delete_data { None } else { app.call(GET_REMAINS, &[]).send().await.ok() };
     let Remains { stays, ends } = remains.unwrap_or_default();
     let data = if args.delete_data { lost_data(app).await } else { String::new() };
     let lost = format!("app {name} and its releases{data}");
-    app.destroy(args.delete_data, || confirm("destroying an app", &lost, name, args.confirm.as_deref())).await?;
+    delete_app(app, args.delete_data, || confirm("destroying an app", &lost, name, args.confirm.as_deref())).await?;
     let mut json = json!({"app": name, "namespace": space, "dataDeleted": args.delete_data});
     let text = if args.delete_data {
         format!("Destroyed app {name}. Namespace {space} is being deleted, with its volumes, add-ons and config vars.")
@@ -95,12 +98,31 @@ pub(crate) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {
     cli.show(&json, &text)
 }
 
+/// Deletes the app, and with `delete_data` its namespace. `consent` is asked first.
+async fn delete_app(app: &Backend, delete_data: bool, consent: impl FnOnce() -> Outcome) -> Outcome {
+    // Who destroyed the app has no role in the project any more, and may still delete its data.
+    let is_kept = delete_data && app.kept().await.is_ok();
+    // Nobody is asked about what is not there. A namespace that is being deleted still is.
+    let is_absent = async || {
+        app.call(GET_REMAINS, &[]).send().await.is_err_and(|failure| reason(&failure) == Some(Reason::NotFound))
+    };
+    if !is_kept && (!delete_data || is_absent().await) {
+        app.info().await?;
+    }
+    consent()?;
+    let call = match is_kept {
+        true => app.call(DELETE_KEPT_PROJECT, &[]),
+        false => app.call(DESTROY_PROJECT, &[]).query(&Destruction { delete_data }),
+    };
+    app.reported(call).await.map(drop)
+}
+
 /// The end of the question that comes before `--delete-data`.
 async fn lost_data(app: &Backend) -> String {
     // Who destroyed the app before may see its add-ons only as those of a kept project.
     let addons = match app.kept().await.ok().and_then(|kept| kept.remains) {
         Some(remains) => remains.addons(),
-        None => app.remains().await.unwrap_or_default().addons(),
+        None => app.call(GET_REMAINS, &[]).send().await.unwrap_or_default().addons(),
     };
     if addons.is_empty() {
         return ", with its volumes, add-ons and config vars".into();
@@ -111,7 +133,7 @@ async fn lost_data(app: &Backend) -> String {
 pub(crate) async fn allow_root(cli: &Cli, revoke: bool) -> Outcome {
     let app = &cli.open().await?;
     let (name, space, level) = (app.name(), app.namespace(), root::level(!revoke));
-    let next = match app.allow_root(!revoke).await? {
+    let next = match app.call(ALLOW_ROOT, &[]).json(&RootConsent { allowed: !revoke }).send().await?.effect {
         Some(Effect::RootCannotStart) => {
             "\nInstances that run as root keep running, but new ones cannot start. Deploy an image that does \
                  not need root."

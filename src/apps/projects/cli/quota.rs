@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::cli::session::{Cli, cell};
 use crate::ops::Outcome;
+use crate::projects::api::quota::{CHANGE_QUOTA, GET_QUOTA, RESET_QUOTA};
 use crate::projects::ops::quota::{Quota, QuotaChange, QuotaLimit};
 
 #[derive(Args)]
@@ -39,14 +40,14 @@ fn limit(text: &str) -> Result<(String, String), &'static str> {
 
 pub(crate) async fn run(cli: &Cli, args: QuotaArgs) -> Outcome {
     let app = &cli.open().await?;
-    let change = |set, unset| app.call("changeQuota", &[]).map(|call| call.json(&QuotaChange { set, unset }));
+    let change = |set, unset| app.call(CHANGE_QUOTA, &[]).json(&QuotaChange { set, unset });
     let call = match args.verb {
-        None => app.call("getQuota", &[]),
+        None => app.call(GET_QUOTA, &[]),
         Some(QuotaVerb::Set { limits }) => change(limits.into_iter().collect(), Vec::new()),
         Some(QuotaVerb::Unset { resources }) => change(Default::default(), resources),
-        Some(QuotaVerb::Reset) => app.call("resetQuota", &[]),
+        Some(QuotaVerb::Reset) => app.call(RESET_QUOTA, &[]),
     };
-    let quota: Quota = call?.send().await?;
+    let quota = call.send().await?;
     for QuotaLimit { resource, .. } in quota.limits.iter().filter(|limit| limit.is_exceeded()) {
         cli.say(&format!(
             "warning: {resource} is over its limit: running instances continue, but nothing that needs more of \

@@ -1,15 +1,14 @@
 //! `app rehearsals`. Shell.
 
-use bko_apps_core::api::Rehearsal;
 use bko_apps_data_core::rehearsal_report;
 use bko_base::{printable, table};
 use clap::{Args, Subcommand};
 
 use crate::cli::session::{Cli, age};
 use crate::deploy::cli::follow::ChangeArgs;
-use crate::deploy::ops::order::Submitted;
 use crate::ops::{Outcome, instant, usage};
 use crate::projects::cli::inspect::{cause_fields, rehearsal_json, version};
+use crate::rehearsals::api::{ACCEPT_REHEARSAL, GET_REHEARSAL, LIST_REHEARSALS};
 use crate::rehearsals::ops::rehearsals;
 
 #[derive(Args)]
@@ -44,7 +43,7 @@ pub(crate) async fn run(cli: &Cli, args: RehearsalArgs) -> Outcome {
         (Some(number), None) => show(cli, number).await,
         (None, Some(RehearsalVerb::Accept { number, no_wait })) => {
             let app = &cli.open().await?;
-            let write = app.reported::<Submitted>(app.call("acceptRehearsal", &[&number.to_string()])?);
+            let write = app.call(ACCEPT_REHEARSAL, &[&number.to_string()]).send();
             let written = format!("Accepted rehearsal r{number}.");
             ChangeArgs::without_note(no_wait).carry_out(cli, app, Box::pin(write), instant(), Some(&written)).await
         }
@@ -55,7 +54,7 @@ pub(crate) async fn run(cli: &Cli, args: RehearsalArgs) -> Outcome {
 }
 
 async fn list(cli: &Cli) -> Outcome {
-    let all: Vec<Rehearsal> = cli.open().await?.call("listRehearsals", &[])?.send().await?;
+    let all = cli.open().await?.call(LIST_REHEARSALS, &[]).send().await?;
     let rows = all.iter().map(|one| {
         let is_accepted = one.status.as_ref().is_some_and(|status| status.accepted.is_some());
         let phase = format!("{:?}{}", one.phase(), if is_accepted { ", accepted" } else { "" });
@@ -67,7 +66,7 @@ async fn list(cli: &Cli) -> Outcome {
 }
 
 async fn show(cli: &Cli, number: u32) -> Outcome {
-    let one: Rehearsal = cli.open().await?.call("getRehearsal", &[&number.to_string()])?.send().await?;
+    let one = cli.open().await?.call(GET_REHEARSAL, &[&number.to_string()]).send().await?;
     let cause = rehearsals::cause(&one).map(|cause| format!("\n\n{}", cause_fields(&cause))).unwrap_or_default();
     cli.show(&rehearsal_json(&one), &format!("{}{cause}", rehearsal_report::text(&one)))
 }

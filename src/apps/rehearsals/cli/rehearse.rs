@@ -25,7 +25,9 @@ use crate::deploy::ops::cause::Cause;
 use crate::deploy::ops::follow::progress::{capitalised, stage_of};
 use crate::logs::colour;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, StageKind, failed, instant};
+use crate::projects::api::projects::GET_BUILD;
 use crate::projects::cli::inspect::rehearsal_json;
+use crate::rehearsals::api::{GET_REHEARSAL, LIST_REHEARSALS};
 use crate::rehearsals::ops::rehearsals;
 
 /// How long the controller may take to see the request.
@@ -183,7 +185,7 @@ impl Follower<'_> {
         if let Some(answer) = status.dry_run.filter(|answer| answer.request == request) {
             return Ok(Some(answer));
         }
-        let all: Vec<Rehearsal> = with_retries(|| async { app.call("listRehearsals", &[])?.send().await }).await?;
+        let all: Vec<Rehearsal> = with_retries(|| async { app.call(LIST_REHEARSALS, &[]).send().await }).await?;
         Ok(all.iter().find(|one| one.spec.request.as_deref() == Some(request)).map(|own| DryRunAnswer {
             build: own.spec.candidate.build,
             rehearsal: Some(own.spec.number),
@@ -231,7 +233,7 @@ impl Follower<'_> {
     async fn rehearsal(&mut self, number: u32, build: Option<u32>) -> Outcome<Verdict> {
         let (app, named) = (self.app, number.to_string());
         loop {
-            let one: Rehearsal = with_retries(|| async { app.call("getRehearsal", &[&named])?.send().await }).await?;
+            let one: Rehearsal = with_retries(|| async { app.call(GET_REHEARSAL, &[&named]).send().await }).await?;
             if one.phase().has_ended() {
                 return Ok(Verdict { build, cause: rehearsals::cause(&one), rehearsal: Some(one) });
             }
@@ -263,7 +265,7 @@ fn is_building(answer: &DryRunAnswer) -> bool {
 async fn refusal(app: &Backend, DryRunAnswer { build, reason, message, hint, .. }: DryRunAnswer) -> Verdict {
     let mut cause = Cause { reason, message, tail: None, hint };
     if let Some(number) = build
-        && let Ok(found) = app.build(number).await
+        && let Ok(found) = app.call(GET_BUILD, &[&number.to_string()]).send().await
         && let Some(failure) = found.status.and_then(|status| status.failure)
     {
         cause = Cause::of_build(app.name(), number, failure);

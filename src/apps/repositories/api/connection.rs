@@ -1,32 +1,45 @@
 //! An app's connection to a forge.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Right};
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Right};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
+use crate::api::Reported;
 use crate::api::console::{open, signed_in};
-use crate::api::routes::{Events, change, read};
-use crate::api::wire::Reported;
+use crate::api::routes::Events;
+use crate::deploy::api::bodies::check_text;
 use crate::deploy::ops::order::Submitted;
-use crate::deploy::wire::changes::check_text;
 use crate::ops::Outcome;
 use crate::repositories::ops::connection::{self, ConnectionView, NewConnection};
 use crate::repositories::ops::credentials::Asker;
-use crate::repositories::wire::connection::Connected;
+
+/// A connection that was made.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct Connected {
+    /// How it is.
+    #[serde(flatten)]
+    pub(crate) view: ConnectionView,
+    /// The deploy of its branch, if one was asked for.
+    pub(crate) submitted: Option<Submitted>,
+}
+
+pub(crate) const GET_CONNECTION: Operation<(), (), ConnectionView> =
+    Operation::get("/api/projects/{project}/connection", "getConnection", VIEWER)
+        .summary("Returns the connected repository and the status of its newest commit.");
+pub(crate) const CONNECT: Operation<(), NewConnection, Reported<Connected>> =
+    Operation::put("/api/projects/{project}/connection", "connect", DEVELOPER)
+        .summary("Connects a repository of GitHub, GitLab, Gitea or Forgejo, registers a webhook, and deploys.")
+        .audited_as("Connect a repository")
+        .versioned();
+pub(crate) const DISCONNECT: Operation<(), (), Reported<ConnectionView>> =
+    Operation::delete("/api/projects/{project}/connection", "disconnect", DEVELOPER)
+        .summary("Removes the webhook and the previews. The app keeps running, and pushes no longer deploy it.")
+        .audited_as("Disconnect a repository")
+        .versioned();
 
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const PATH: &str = "/api/projects/{project}/connection";
-    let connects = "Connects a repository of GitHub, GitLab, Gitea or Forgejo, registers a webhook, and deploys.";
-    let disconnects = "Removes the webhook and the previews. The app keeps running, and pushes no longer deploy it.";
-    vec![
-        read(PATH, "getConnection", "Returns the connected repository and the status of its newest commit.")
-            .gives(answers!(view)),
-        change(Method::PUT, PATH, "connect", "Connect a repository", connects)
-            .versioned()
-            .takes(answers!(connect, body)),
-        change(Method::DELETE, PATH, "disconnect", "Disconnect a repository", disconnects)
-            .versioned()
-            .gives(answers!(disconnect)),
-    ]
+    vec![GET_CONNECTION.serve(view), CONNECT.serve(connect), DISCONNECT.serve(disconnect)]
 }
 
 pub(crate) fn asker(call: &Call) -> Asker {

@@ -1,27 +1,76 @@
 //! The tokens of Git servers and the logins of registries.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint};
-use bko_apps_core::credentials::CredentialKind;
+use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation};
+use bko_apps_core::credentials::{CredentialKind, Login};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::connection::asker;
 use crate::api::console::open;
-use crate::api::routes::{change, read};
 use crate::ops::{Outcome, usage};
 use crate::repositories::ops::credentials::{self, Typed};
-use crate::repositories::wire::credentials::{NewCredential, StoredCredential, StoredCredentials};
+
+/// A credential to try and to store.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewCredential {
+    /// What it opens.
+    pub kind: CredentialKind,
+    /// Where it is tried: the URL of a private repository, or a registry, or an image with its registry. It then serves
+    /// the whole host.
+    pub address: String,
+    /// Whose token it is. A registry needs it. Default for Git: `x-access-token`.
+    pub username: Option<String>,
+    /// The token or the password, of up to 8,000 bytes.
+    pub token: String,
+}
+
+/// A credential, without its user name and its token.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoredCredential {
+    /// `KIND/HOST`.
+    pub id: String,
+    /// What it opens.
+    pub kind: CredentialKind,
+    /// `HOST[:PORT]`.
+    pub host: String,
+    /// When it was stored.
+    pub set_at: Option<Time>,
+    /// By whom, if that is known.
+    pub set_by: Option<String>,
+}
+
+/// The credentials of a project.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub(crate) struct StoredCredentials {
+    /// By kind and host.
+    pub credentials: Vec<StoredCredential>,
+}
+
+impl From<Login> for StoredCredential {
+    fn from(login: Login) -> Self {
+        let (kind, host) = (login.kind, login.host().to_owned());
+        Self { id: format!("{}/{host}", kind.name()), kind, host, set_at: login.set_at, set_by: login.set_by }
+    }
+}
+
+pub(crate) const LIST_CREDENTIALS: Operation<(), (), StoredCredentials> =
+    Operation::get("/api/projects/{project}/credentials", "listCredentials", VIEWER)
+        .summary("Lists the Git servers and registries for which the project has a credential.");
+pub(crate) const SET_CREDENTIAL: Operation<(), NewCredential, StoredCredential> =
+    Operation::post("/api/projects/{project}/credentials", "setCredential", DEVELOPER)
+        .summary("Verifies a Git server's token or a registry's login, and stores it for that host.")
+        .audited_as("Store a credential");
+pub(crate) const REMOVE_CREDENTIAL: Operation<(), (), StoredCredential> =
+    Operation::delete("/api/projects/{project}/credentials/{kind}/{host}", "removeCredential", DEVELOPER)
+        .summary("Removes the credential of the kind `git` or `registry` for a host.")
+        .audited_as("Remove a credential");
 
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    const ALL: &str = "/api/projects/{project}/credentials";
-    const ONE: &str = "/api/projects/{project}/credentials/{kind}/{host}";
-    let lists = "Lists the Git servers and registries for which the project has a credential.";
-    let sets = "Verifies a Git server's token or a registry's login, and stores it for that host.";
-    let removes = "Removes the credential of the kind `git` or `registry` for a host.";
-    vec![
-        read(ALL, "listCredentials", lists).gives(answers!(list)),
-        change(Method::POST, ALL, "setCredential", "Store a credential", sets).takes(answers!(set, body)),
-        change(Method::DELETE, ONE, "removeCredential", "Remove a credential", removes).gives(answers!(remove)),
-    ]
+    vec![LIST_CREDENTIALS.serve(list), SET_CREDENTIAL.serve(set), REMOVE_CREDENTIAL.serve(remove)]
 }
 
 async fn list(call: Call) -> Outcome<StoredCredentials> {

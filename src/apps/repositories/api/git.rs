@@ -6,23 +6,22 @@ use std::convert::Infallible;
 use std::io;
 
 use axum::body::Body;
-use axum::http::Method;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
-use bko_api::{Call, Content, Endpoint, Need, Problem, Right, Route, problem};
+use bko_api::need::DEVELOPER;
+use bko_api::{Call, Download, Endpoint, Operation, Problem, Right, Upload};
 use bko_apps_core::api::WAITING_FOR_ACCEPTANCE;
-use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _};
+use bko_base::error::Failure;
+use futures::StreamExt as _;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::StreamReader;
 
 use self::protocol::Commands;
 use crate::api::console::open;
-use crate::api::feed::Feed;
-use crate::api::routes::change;
+use crate::api::feed::{Feed, feeding};
+use crate::api::stream::Item;
 use crate::deploy::ops::follow::{Report, Request};
 use crate::deploy::ops::store::LARGEST_SOURCE;
-use crate::logs::api::streams::feeding;
-use crate::logs::wire::Item;
 use crate::ops::{Event, Outcome, usage};
 use crate::repositories::ops::push::{self, Push};
 
@@ -32,15 +31,15 @@ const RESULT: &str = "application/x-git-receive-pack-result";
 /// Bytes of a refused push that are read. Git reads the answer only once it has sent all.
 const LONGEST_REST: u64 = 4 * LARGEST_SOURCE;
 
+const SHOW_BRANCH: Operation<(), (), Download> = Operation::get("/git/{project}/info/refs", "showBranch", DEVELOPER)
+    .summary("Reports the live commit to Git before a push.");
+const GIT_PUSH: Operation<(), Upload, Download> =
+    Operation::post("/git/{project}/git-receive-pack", "gitPush", DEVELOPER)
+        .summary("Deploys the commit that Git pushes, and shows the progress.")
+        .audited_as("Push with Git");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let (developer, tells) = (Need::Project(Right::Change), "Reports the live commit to Git before a push.");
-    let shows = Route::new(Method::GET, "/git/{project}/info/refs", "showBranch", developer, tells);
-    let deploys = "Deploys the commit that Git pushes, and shows the progress.";
-    let takes = change(Method::POST, "/git/{project}/git-receive-pack", "gitPush", "Push with Git", deploys);
-    vec![
-        shows.with(Content::Nothing, Content::File(ADVERTISEMENT), |call, _| show(call).map_err(problem).boxed()),
-        takes.with(Content::Bytes, Content::File(RESULT), |call, body| receive(call, body).map_err(problem).boxed()),
-    ]
+    vec![SHOW_BRANCH.download(ADVERTISEMENT, show), GIT_PUSH.download(RESULT, receive)]
 }
 
 async fn show(call: Call) -> Outcome<Response> {
@@ -62,7 +61,7 @@ async fn receive(call: Call, body: Body) -> Outcome<Response> {
     let submitted = submit(&call, &commands, &feed, &mut sent).await;
     drop(tokio::io::copy(&mut AsyncReadExt::take(sent, LONGEST_REST), &mut tokio::io::sink()).await);
     let kind = [(CONTENT_TYPE, RESULT)];
-    Ok(match submitted.map_err(problem) {
+    Ok(match submitted.map_err(Failure::into_problem) {
         Ok(request) => (kind, followed(request, feed, commands)).into_response(),
         // Git shows nothing of an answer with another status, so only the audit trail gets the reason.
         Err(problem) => (kind, axum::Extension(problem.reason), refusal(&commands, &problem)).into_response(),

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, to_bytes};
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Reason, Route};
+use bko_api::need::ANYBODY;
+use bko_api::{Call, Endpoint, Operation, Reason, Upload};
 use bko_apps_core::api::App;
 use bko_apps_core::{connection, project};
 use bko_runtime::lock;
@@ -48,10 +48,12 @@ struct Heard {
     project: String,
 }
 
+pub(crate) const RECEIVE_WEBHOOK: Operation<(), Upload, Heard> =
+    Operation::post(webhook::PATH, "receiveWebhook", ANYBODY)
+        .summary("Receives a Git server's signed webhook of up to 2 MiB, and checks the repository for changes.");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let summary = "Receives a Git server's signed webhook of up to 2 MiB, and checks the repository for changes.";
-    let route = Route::new(Method::POST, webhook::PATH, "receiveWebhook", Need::Nothing, summary);
-    vec![route.uploads(answers!(receive, body))]
+    vec![RECEIVE_WEBHOOK.serve(receive)]
 }
 
 async fn receive(call: Call, body: Body) -> Outcome<Heard> {

@@ -8,8 +8,8 @@ use crate::cli::session::{Cli, age, list};
 use crate::deploy::cli::follow::ChangeArgs;
 use crate::ops::{Outcome, failed, instant, usage};
 use crate::projects::cli::inspect::{fields, newest_commit};
+use crate::repositories::api::connection::{CONNECT, Connected, DISCONNECT, GET_CONNECTION};
 use crate::repositories::ops::connection::{ConnectionView, NewConnection};
-use crate::repositories::wire::connection::Connected;
 
 #[derive(Args)]
 pub(crate) struct ConnectArgs {
@@ -66,7 +66,7 @@ pub(crate) async fn connect(cli: &Cli, args: ConnectArgs) -> Outcome {
             note: None,
         },
         None => {
-            let view: ConnectionView = app.call("getConnection", &[])?.send().await?;
+            let view = app.call(GET_CONNECTION, &[]).send().await?;
             if !args.resume {
                 return cli.print(&view, &describe(app.name(), &view));
             }
@@ -89,7 +89,7 @@ pub(crate) async fn connect(cli: &Cli, args: ConnectArgs) -> Outcome {
 }
 
 async fn write(app: &Backend, asked: &NewConnection) -> Outcome<Connected> {
-    app.reported(app.call("connect", &[])?.json(asked).slow()).await
+    app.reported(app.call(CONNECT, &[]).json(asked)).await
 }
 
 /// The same connection, with the stored token.
@@ -102,7 +102,7 @@ fn again(app: &str, view: ConnectionView) -> Outcome<NewConnection> {
 
 pub(crate) async fn disconnect(cli: &Cli) -> Outcome {
     let app = cli.open().await?;
-    let view: ConnectionView = app.reported(app.call("disconnect", &[])?.slow()).await?;
+    let view = app.reported(app.call(DISCONNECT, &[])).await?;
     let token = "The token is kept until you run `bko-install app credentials remove`.";
     cli.print(&view, &format!("Disconnected {}, which keeps running. {token}", app.name()))
 }

@@ -6,8 +6,10 @@ use clap::{Subcommand, ValueEnum};
 
 use crate::cli::session::{Cli, age, cell};
 use crate::ops::{Outcome, usage};
+use crate::repositories::api::credentials::{
+    LIST_CREDENTIALS, NewCredential, REMOVE_CREDENTIAL, SET_CREDENTIAL, StoredCredential,
+};
 use crate::repositories::ops::credentials::check_host;
-use crate::repositories::wire::credentials::{NewCredential, StoredCredential, StoredCredentials};
 
 #[derive(Subcommand)]
 pub(crate) enum CredentialVerb {
@@ -50,7 +52,7 @@ impl From<Kind> for CredentialKind {
 pub(crate) async fn run(cli: &Cli, verb: CredentialVerb) -> Outcome {
     match verb {
         CredentialVerb::List => {
-            let all: StoredCredentials = cli.open().await?.call("listCredentials", &[])?.send().await?;
+            let all = cli.open().await?.call(LIST_CREDENTIALS, &[]).send().await?;
             let row = |one: &StoredCredential| {
                 [one.kind.name().into(), one.host.clone(), cell(one.set_by.as_ref()), age(one.set_at.as_ref())]
             };
@@ -64,7 +66,7 @@ pub(crate) async fn run(cli: &Cli, verb: CredentialVerb) -> Outcome {
             let app = cli.open().await?;
             let token = cli.invocation().secret("token").await?;
             let new = NewCredential { kind: kind.into(), address, username, token };
-            let stored: StoredCredential = app.call("setCredential", &[])?.json(&new).send().await?;
+            let stored = app.call(SET_CREDENTIAL, &[]).json(&new).send().await?;
             let what = match kind {
                 Kind::Git => "repositories",
                 Kind::Registry => "images",
@@ -76,7 +78,7 @@ pub(crate) async fn run(cli: &Cli, verb: CredentialVerb) -> Outcome {
             // A path is logged, and a URL that was typed for the host may hold a token.
             check_host(&host)?;
             let (app, kind) = (cli.open().await?, CredentialKind::from(kind).name());
-            let removed: StoredCredential = app.call("removeCredential", &[kind, &host])?.send().await?;
+            let removed = app.call(REMOVE_CREDENTIAL, &[kind, &host]).send().await?;
             cli.print(&removed, &format!("Removed the {kind} credential for {}.", removed.host))
         }
     }

@@ -1,7 +1,7 @@
 //! The apps that somebody may open, without previews. The roles `user` and `reader` are shown no more of a project.
 
-use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Need, Right, Route};
+use bko_api::need::SIGNED_IN;
+use bko_api::{Call, Caller, Endpoint, Operation, Right};
 use bko_apps_core::api::{App, AppStatus};
 use bko_apps_core::{preview, project};
 use kube::ResourceExt as _;
@@ -11,9 +11,12 @@ use serde::Serialize;
 use crate::api::console::Console;
 use crate::ops::Outcome;
 
+pub(crate) const LIST_OPENABLE_APPS: Operation<(), (), Vec<OpenableApp>> =
+    Operation::get("/api/me/apps", "listOpenableApps", SIGNED_IN)
+        .summary("Lists the apps that the caller can open, with their addresses.");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let summary = "Lists the apps that the caller can open, with their addresses.";
-    vec![Route::new(Method::GET, "/api/me/apps", "listOpenableApps", Need::SignIn, summary).gives(answers!(list))]
+    vec![LIST_OPENABLE_APPS.serve(list)]
 }
 
 /// An app that the caller may open.

@@ -1,7 +1,7 @@
 //! The grants of public TCP and UDP ports. A port belongs to the whole platform, so a project's admin cannot take one.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Right, Route};
+use bko_api::need::PLATFORM_ADMIN;
+use bko_api::{Call, Endpoint, Operation};
 use bko_apps_core::public_ports::Port;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,9 +13,9 @@ use crate::routing::ops::public_ports::{self, GrantedPorts};
 /// A public port.
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct PortChoice {
+pub(crate) struct PortChoice {
     /// Such as `1883` or `53/udp`.
-    port: String,
+    pub port: String,
 }
 
 impl PortChoice {
@@ -24,16 +24,17 @@ impl PortChoice {
     }
 }
 
+pub(crate) const GRANT_PORT: Operation<(), PortChoice, GrantedPorts> =
+    Operation::post("/api/projects/{project}/ports/grant", "grantPort", PLATFORM_ADMIN)
+        .summary("Grants a project a public TCP or UDP port.")
+        .audited_as("Grant a public port");
+pub(crate) const REVOKE_PORT: Operation<(), PortChoice, GrantedPorts> =
+    Operation::post("/api/projects/{project}/ports/revoke", "revokePort", PLATFORM_ADMIN)
+        .summary("Withdraws the grant of a public port.")
+        .audited_as("Revoke a public port");
+
 pub(crate) fn endpoints() -> Vec<Endpoint> {
-    let post = |path, id, summary| Route::new(Method::POST, path, id, Need::Platform(Right::ManagePlatform), summary);
-    vec![
-        post("/api/projects/{project}/ports/grant", "grantPort", "Grants a project a public TCP or UDP port.")
-            .audited_as("Grant a public port")
-            .takes(answers!(grant, body)),
-        post("/api/projects/{project}/ports/revoke", "revokePort", "Withdraws the grant of a public port.")
-            .audited_as("Revoke a public port")
-            .takes(answers!(revoke, body)),
-    ]
+    vec![GRANT_PORT.serve(grant), REVOKE_PORT.serve(revoke)]
 }
 
 async fn grant(call: Call, body: PortChoice) -> Outcome<GrantedPorts> {

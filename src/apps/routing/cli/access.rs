@@ -6,8 +6,10 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use serde_json::json;
 
 use super::domains::edge_follows;
+use crate::api::Wait;
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
+use crate::routing::api::hosts::{AccessMode, GET_ACCESS, SET_ACCESS};
 
 #[derive(Args)]
 pub(crate) struct AccessArgs {
@@ -21,10 +23,11 @@ pub(crate) struct AccessArgs {
 
 pub(crate) async fn run(cli: &Cli, args: AccessArgs) -> Outcome {
     let app = &cli.open().await?;
-    let access = match args.mode {
-        Some(access) => app.set_access(access, !args.no_wait).await.map(|()| access)?,
-        None => app.access().await?,
+    let call = match args.mode {
+        Some(access) => app.call(SET_ACCESS, &[]).query(&Wait { wait: !args.no_wait }).json(&AccessMode { access }),
+        None => app.call(GET_ACCESS, &[]),
     };
+    let AccessMode { access } = call.send().await?;
     let effect = match access {
         Access::Public => "Anybody can open the app.",
         Access::Authenticated => "Only people who sign in and have a role in the app can open it.",

@@ -10,10 +10,12 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use crate::api::Wait;
 use crate::cli::session::{Cli, cell};
 use crate::deploy::cli::file;
 use crate::ops::{Outcome, usage};
-use crate::routing::ops::domains::{self, Certificate};
+use crate::routing::api::hosts::{ADD_DOMAINS, Maintenance, NewDomains, SET_MAINTENANCE};
+use crate::routing::ops::domains;
 
 #[derive(Subcommand)]
 pub(crate) enum DomainVerb {
@@ -89,17 +91,19 @@ pub(crate) async fn run(cli: &Cli, verb: DomainVerb) -> Outcome {
 }
 
 async fn add(cli: &Cli, args: AddArgs) -> Outcome {
-    let certificate = match args.certificate {
-        Some(chain) => {
-            let chain = read("--certificate", &chain)?;
-            // Without one, the key is looked for in the chain's file.
-            let key = args.key.map(|key| read("--key", &key)).transpose()?.unwrap_or_default();
-            Some(Certificate::Uploaded { chain, key })
-        }
-        None => args.issuer.map(Certificate::Issuer).or(args.secret.map(Certificate::Secret)),
-    };
+    let mut body = NewDomains { hosts: args.hosts, needs_edge: args.wait, ..NewDomains::default() };
+    if let Some(chain) = args.certificate {
+        body.certificate = Some(read("--certificate", &chain)?);
+        // Without one, the key is looked for in the chain's file.
+        body.key = Some(args.key.map(|key| read("--key", &key)).transpose()?.unwrap_or_default());
+    } else if args.issuer.is_some() {
+        body.issuer = args.issuer;
+    } else {
+        body.secret = args.secret;
+    }
     let app = &cli.open().await?;
-    let mut hosts = app.add_domains(&args.hosts, certificate, !args.no_wait, args.wait).await?;
+    let call = app.call(ADD_DOMAINS, &[]).query(&Wait { wait: !args.no_wait }).json(&body);
+    let mut hosts = app.reported(call).await?.domains;
     if args.wait && hosts.iter().any(|host| domains::trouble(host).is_some()) {
         // The wait may be for these records.
         cli.say(&text(&hosts));
@@ -108,15 +112,19 @@ async fn add(cli: &Cli, args: AddArgs) -> Outcome {
     show(cli, &hosts)
 }
 
-fn read(flag: &str, path: &Path) -> Outcome<Vec<u8>> {
+fn read(flag: &str, path: &Path) -> Outcome<String> {
     let hint = "specify a PEM file, which contains -----BEGIN";
     let unreadable = |error| usage(format!("{flag}: cannot read {}: {error}", path.display())).hint(hint);
-    file::text_at(path).map(String::into_bytes).map_err(unreadable)
+    file::text_at(path).map_err(unreadable)
 }
 
 pub(crate) async fn maintenance(cli: &Cli, args: MaintenanceArgs) -> Outcome {
     let (app, is_on) = (&cli.open().await?, args.state == "on");
-    app.maintenance(is_on, !args.no_wait).await?;
+    app.call(SET_MAINTENANCE, &[])
+        .query(&Wait { wait: !args.no_wait })
+        .json(&Maintenance { enabled: is_on })
+        .send()
+        .await?;
     let effect = if is_on {
         "The app's hosts will respond with 503 and a maintenance page, and its instances keep running."
     } else {

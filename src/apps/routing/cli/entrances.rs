@@ -1,5 +1,6 @@
 //! `app grant-port` and `app revoke-port`, and the lines of `app info` about sites and public ports. Shell.
 
+use bko_api::Operation;
 use bko_apps_core::api::AppStatus;
 use bko_apps_core::public_ports::Port;
 use clap::Args;
@@ -7,6 +8,7 @@ use serde_json::json;
 
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
+use crate::routing::api::public_ports::{PortChoice, GRANT_PORT, REVOKE_PORT};
 use crate::routing::ops::public_ports::GrantedPorts;
 
 #[derive(Args)]
@@ -20,16 +22,16 @@ pub(crate) async fn grant_port(cli: &Cli, PortArgs { port }: PortArgs) -> Outcom
         "Granted port {port}. It opens once the app lists it in publicPorts, and `app info` then shows its address.\n\
          The port has no sign-in, and a firewall in front of the cluster must let it pass."
     );
-    change(cli, "grantPort", port, &text).await
+    change(cli, GRANT_PORT, port, &text).await
 }
 
 pub(crate) async fn revoke_port(cli: &Cli, PortArgs { port }: PortArgs) -> Outcome {
-    change(cli, "revokePort", port, &format!("Port {port} is no longer granted.")).await
+    change(cli, REVOKE_PORT, port, &format!("Port {port} is no longer granted.")).await
 }
 
-async fn change(cli: &Cli, operation: &str, port: Port, done: &str) -> Outcome {
+async fn change(cli: &Cli, operation: Operation<(), PortChoice, GrantedPorts>, port: Port, done: &str) -> Outcome {
     let app = &cli.open().await?;
-    let GrantedPorts { ports } = app.call(operation, &[])?.json(&json!({"port": port.to_string()})).send().await?;
+    let GrantedPorts { ports } = app.call(operation, &[]).json(&PortChoice { port: port.to_string() }).send().await?;
     let all = if ports.is_empty() { "none".to_owned() } else { ports.join(", ") };
     let text = format!("{done}\nPorts granted to {}: {all}", app.name());
     cli.show(&json!({"app": app.name(), "ports": ports}), &text)

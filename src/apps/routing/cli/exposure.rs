@@ -4,8 +4,10 @@ use bko_apps_core::api::{Access, Exposure};
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
+use crate::api::Wait;
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
+use crate::routing::api::hosts::{ExposureChange, GET_ACCESS, GET_EXPOSURE, SET_EXPOSURE};
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Mode {
@@ -24,12 +26,14 @@ pub(crate) struct ExposureArgs {
 
 pub(crate) async fn run(cli: &Cli, args: ExposureArgs) -> Outcome {
     let app = &cli.open().await?;
+    let wait = Wait { wait: !args.no_wait };
+    let set = |exposure| app.call(SET_EXPOSURE, &[]).query(&wait).json(&ExposureChange { exposure });
     let exposure = match args.mode {
-        Some(Mode::Internal) => app.set_exposure(Exposure::Internal, !args.no_wait).await?.exposure,
-        Some(Mode::External) => app.set_exposure(Exposure::External, !args.no_wait).await?.exposure,
-        None => app.exposure().await?,
+        Some(Mode::Internal) => app.reported(set(Exposure::Internal)).await?.exposure,
+        Some(Mode::External) => app.reported(set(Exposure::External)).await?.exposure,
+        None => app.call(GET_EXPOSURE, &[]).send().await?.exposure,
     };
-    let state = match (exposure, app.access().await?) {
+    let state = match (exposure, app.call(GET_ACCESS, &[]).send().await?.access) {
         (Exposure::Internal, _) => "internal. The app cannot be reached from outside the cluster.",
         (Exposure::External, Access::Authenticated) => "external. People who sign in and have a role can open it.",
         (Exposure::External, _) => "external. Anybody can open it.",

@@ -11,6 +11,7 @@ use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::cli::tunnel;
 use crate::ops::{Outcome, failed};
+use crate::processes::api::sockets::CONNECT_TO_APP;
 use crate::routing::ops::domains;
 
 /// It is taken if it is free, so that the address stays the same.
@@ -72,8 +73,8 @@ fn show(cli: &Cli, url: &str) -> Outcome {
 }
 
 async fn forward(cli: &Cli, app: &Backend, port: Option<u16>) -> Outcome {
-    let call = || app.call("connectToApp", &[]);
-    let listener = tunnel::listen(cli, call()?, port, PORT).await?;
+    let call = || app.call(CONNECT_TO_APP, &[]);
+    let listener = tunnel::listen(cli, call(), port, PORT).await?;
     cli.say("The app is available at this local address until you press Ctrl-C:");
     show(cli, &format!("http://{}", listener.local_addr()?))?;
     tunnel::serve(cli, &listener, call).await

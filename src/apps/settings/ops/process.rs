@@ -7,10 +7,10 @@ use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::edit::ProcessChange;
-use self::edit::ProcessSettings;
+pub(crate) use self::edit::ProcessSettings;
 pub(crate) use self::edit::text;
 use crate::data::ops::volumes;
 use crate::deploy::ops::change::{Change, check, process_types};
@@ -20,7 +20,7 @@ use crate::ops::context::{Context, Outcome, Reason, because, usage};
 use crate::ops::version;
 
 /// What an app asks for. After a rollback, the live release may have other settings.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AppSettings {
     /// For `If-Match`.
@@ -28,7 +28,7 @@ pub(crate) struct AppSettings {
     /// Where the `shpyrd.yaml` is that owns them, if one is known to.
     owner: Option<SettingsOwner>,
     /// Those of the latest release, and those that the app names.
-    processes: Vec<ProcessSettings>,
+    pub(crate) processes: Vec<ProcessSettings>,
     /// Variables that are not secret. Only those who may change them get their values, here and in `build`.
     env: Vec<Variable>,
     /// How a source is built.
@@ -50,7 +50,7 @@ impl AppSettings {
 }
 
 /// Where an app's `shpyrd.yaml` is.
-#[derive(Debug, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum SettingsOwner {
     /// In the source. Each build applies it.

@@ -54,3 +54,27 @@ pub struct EndedSessions {
     /// How many were ended.
     pub ended_sessions: usize,
 }
+
+/// A link that signs one browser in with the admin token.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AdminLink {
+    /// What to add to any address of the console. It is a secret.
+    pub path: String,
+    /// How long it can be used.
+    pub expires_in_seconds: i64,
+}
+
+/// A link on which the first owner signs up.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OwnerLink {
+    /// What to add to any address of the console. It is a secret.
+    pub path: String,
+    /// How long it can be used.
+    pub expires_in_seconds: i64,
+}
+
+/// A success, of which there is nothing more to say.
+#[derive(Deserialize, Serialize, JsonSchema)]
+pub struct Done {}

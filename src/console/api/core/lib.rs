@@ -5,7 +5,8 @@
 //! | [`rights`] | the one table of rights, and a caller |
 //! | [`problem`] | an error with a reason that programs read |
 //! | [`people`] | the workspace, its people and teams, and their grants |
-//! | [`account`] | a person's groups and sessions |
+//! | [`about`] | what a console reports about itself |
+//! | [`account`] | a person's groups and sessions, and sign-in links |
 //! | [`tokens`] | a person's tokens |
 //! | `two_factor` | a person's second factor |
 //! | [`device`] | the command line's sign-in by a code |
@@ -13,6 +14,7 @@
 //! | [`page`] | a part of a list |
 //! | [`valid`] | what an email address, a name and a password may be |
 
+pub mod about;
 pub mod account;
 pub mod audit;
 pub mod device;

@@ -254,6 +254,18 @@ impl NewMember {
     }
 }
 
+/// A role that has just been granted.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GrantedMember {
+    /// The grant.
+    #[serde(flatten)]
+    pub member: Member,
+    /// Whether nobody had its address, which has become a person. It may be mistyped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new_person: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,7 @@
 //! `people show` and `people sessions`. Shell.
 
-use bko_api_core::account::{Account, EndedSessions, OpenSession, SignInKind};
+use bko_api::console::{END_OTHER_SESSIONS, END_SESSION, GET_ACCOUNT, GET_PERSON, LIST_SESSIONS};
+use bko_api_core::account::{Account, OpenSession, SignInKind};
 use bko_api_core::rights::Role;
 use bko_api_core::valid::is_uuid;
 use bko_base::table;
@@ -23,8 +24,8 @@ pub struct SessionsArgs {
 
 /// Without an address, the caller's own.
 pub(super) async fn show(cli: &Invocation<'_>, console: &Client, email: Option<&str>) -> Outcome {
-    let path = email.map_or(vec!["me", "account"], |email| vec!["workspace", "people", email]);
-    let account: Account = console.get(&path).send().await?;
+    let operation = if email.is_some() { GET_PERSON } else { GET_ACCOUNT };
+    let account = console.call(operation, email.as_slice()).send().await?;
     let Account { person, groups } = &account;
     let facts = [
         ("Email", format!("{}{}", person.email, if person.disabled { " (disabled)" } else { "" })),
@@ -47,7 +48,7 @@ pub(super) async fn sessions(cli: &Invocation<'_>, console: &Client, args: Sessi
             Err(usage("--end: expected the id of a session").hint("`bko-install people sessions` lists the ids"))
         }
         Some(id) => {
-            let ended: OpenSession = console.delete(&["me", "sessions", &id]).send().await?;
+            let ended = console.call(END_SESSION, &[&id]).send().await?;
             let own = if ended.is_current {
                 " That was your current session, so sign in again with `bko-install login`."
             } else {
@@ -56,7 +57,7 @@ pub(super) async fn sessions(cli: &Invocation<'_>, console: &Client, args: Sessi
             cli.show(&ended, &format!("Signed out a {} session.{own}", kind(&ended)))
         }
         None if args.end_others => {
-            let ended: EndedSessions = console.delete(&["me", "sessions"]).send().await?;
+            let ended = console.call(END_OTHER_SESSIONS, &[]).send().await?;
             let (count, tokens) = (ended.ended_sessions, "Tokens stay valid; `bko-install tokens list` shows them.");
             cli.show(
                 &ended,
@@ -64,7 +65,7 @@ pub(super) async fn sessions(cli: &Invocation<'_>, console: &Client, args: Sessi
             )
         }
         None => {
-            let open: Vec<OpenSession> = all(console, &["me", "sessions"]).await?;
+            let open = all(console, LIST_SESSIONS, &[]).await?;
             cli.show(&open, &table::plain(["ID", "KIND", "BEGAN", "EXPIRES", "APPS"], open.iter().map(row)))
         }
     }

@@ -1,7 +1,8 @@
 //! `audit`. Shell.
 
-use bko_api_core::audit::{AuditCheck, AuditEntry, AuditQuery, OK};
-use bko_api_core::page::{LONGEST_PAGE, Page};
+use bko_api::console::{LIST_AUDIT, LIST_PROJECT_AUDIT, VERIFY_AUDIT};
+use bko_api_core::audit::{AuditEntry, AuditQuery, OK};
+use bko_api_core::page::LONGEST_PAGE;
 use bko_api_core::problem::Reason;
 use bko_base::table;
 use bko_engine::cli::exit::{Code, Failure};
@@ -58,12 +59,12 @@ pub(super) async fn run(cli: &Invocation<'_>, args: AuditArgs) -> Outcome {
     }
     let since = args.since.map(|text| since(&text, Timestamp::now()).map_err(usage)).transpose()?;
     let (project, console, mut entries) = (cli.project_or_folder()?, console()?, Vec::new());
-    let path = project.as_deref().map_or_else(|| vec!["audit"], |project| vec!["projects", project, "audit"]);
+    let list = if project.is_some() { LIST_PROJECT_AUDIT } else { LIST_AUDIT };
     let actor = args.actor.map(|actor| actor.to_ascii_lowercase());
     let mut query = AuditQuery { actor, action: args.action, outcome: args.outcome, since, ..AuditQuery::default() };
     for start in (0..args.limit).step_by(LONGEST_PAGE as usize) {
         query.limit = Some(LONGEST_PAGE.min(args.limit - start));
-        let page: Page<AuditEntry> = console.get(&path).query(&query).send().await?;
+        let page = console.call(list.clone(), project.as_deref().as_slice()).query(&query).send().await?;
         entries.extend(page.items);
         query.after = page.next;
         if query.after.is_none() {
@@ -81,7 +82,7 @@ async fn verify(cli: &Invocation<'_>) -> Outcome {
     if cli.project.is_some() {
         return Err(usage("--verify checks the whole trail, so --app does not apply"));
     }
-    let check: AuditCheck = console()?.get(&["audit", "verify"]).send().await?;
+    let check = console()?.call(VERIFY_AUDIT, &[]).send().await?;
     let Some(at) = check.broken_at else {
         let last = cell(Some(&check.hash));
         return cli.show(&check, &format!("The audit trail is intact. Entry {} has the hash {last}.", check.entries));

@@ -3,13 +3,13 @@
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use bko_api::console::{CREATE_ADMIN_LINK, GET_CONFIG};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, connect, report};
 use bko_runtime::os::Stops;
 use clap::Args;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::admin_token::{self, NAMESPACE, ask};
@@ -34,13 +34,6 @@ pub struct DashboardArgs {
     port: Option<u16>,
     #[command(flatten)]
     pub(super) output: OutputArgs,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Link {
-    pub(super) path: String,
-    pub(super) expires_in_seconds: u32,
 }
 
 pub(super) async fn run(args: &DashboardArgs, global: &Global) -> Outcome {
@@ -87,8 +80,8 @@ pub(super) async fn public_url(cluster: &kube::Client) -> Outcome<Option<String>
 pub(super) async fn reach(url: &str, instance: &str) -> Outcome<Client> {
     let address: Address = url.parse().map_err(failed)?;
     let console = Client::new(address, named_authorities()?.unwrap_or_default().as_bytes())?;
-    let config: Value = console.get(&["config"]).timeout(PATIENCE).send().await?;
-    if config["instance"] != instance {
+    let config = console.call(GET_CONFIG, &[]).timeout(PATIENCE).send().await?;
+    if config.instance != instance {
         return Err(failed(format!("{} is not the console of this cluster", console.address())));
     }
     Ok(console)
@@ -96,7 +89,7 @@ pub(super) async fn reach(url: &str, instance: &str) -> Outcome<Client> {
 
 async fn open(args: &DashboardArgs, global: &Global, console: Client, is_forwarded: bool) -> Outcome {
     let hint = "try again; if the console is older than this command, upgrade it with `bko-install cluster init`";
-    let link: Link = console.post(&["admin-link"]).send().await.map_err(|failure| failure.hint(hint))?;
+    let link = console.call(CREATE_ADMIN_LINK, &[]).send().await.map_err(|failure| failure.hint(hint))?;
     let (url, seconds) = (url(console.address(), &link.path)?, link.expires_in_seconds);
     if args.output.output == Output::Json {
         return report::print_json(&json!({"url": url, "expiresInSeconds": seconds, "forwarded": is_forwarded}));

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use bko_api::console::{GET_ME, LOGOUT, POLL_DEVICE_SIGN_IN, START_DEVICE_SIGN_IN};
 use bko_api_core::device::{DeviceCode, DevicePoll, DeviceStart, DeviceStatus};
 use bko_api_core::problem::Reason;
 use bko_api_core::rights::{Caller, Credential};
@@ -56,7 +57,7 @@ pub(super) async fn login(cli: &Invocation<'_>, args: LoginArgs) -> Outcome {
         by_code(&client, !args.no_browser && !cli.json && std::io::stderr().is_terminal()).await?
     };
     let client = client.with_token(&token)?.with_hint("nothing was saved; check that this console issued the token");
-    let caller: Caller = client.get(&["me"]).send().await?;
+    let caller = client.call(GET_ME, &[]).send().await?;
     SignIn::new(url.clone(), token, authorities).write()?;
     if saved::variable("SHPYRD_TOKEN").is_some() || !saved::named_url().is_ok_and(|it| it.is_none_or(|it| it == url)) {
         cli.say("warning: SHPYRD_URL and SHPYRD_TOKEN take precedence over the saved sign-in; unset them to use it");
@@ -74,7 +75,7 @@ async fn by_code(client: &Client, opens_browser: bool) -> Outcome<String> {
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let who = saved::variable("USER").map_or(machine.clone(), |user| format!("{user}@{machine}"));
     let request = DeviceStart { name: printable::line(&who, LONGEST_NAME) };
-    let code: DeviceCode = client.post(&["cli", "device"]).json(&request).send().await?;
+    let code = client.call(START_DEVICE_SIGN_IN, &[]).json(&request).send().await?;
     let mut page = page(client.address(), &code.verification_uri).ok_or_else(|| {
         failed(format!("{} did not return an https:// address at which to confirm the code", client.address()))
     })?;
@@ -93,7 +94,7 @@ async fn decision(client: &Client, code: DeviceCode) -> Outcome<String> {
     let poll = DevicePoll { device_code: code.device_code };
     loop {
         tokio::time::sleep(Duration::from_secs(code.interval.clamp(1, 60).into())).await;
-        match client.post(&["cli", "device", "token"]).json(&poll).send().await {
+        match client.call(POLL_DEVICE_SIGN_IN, &[]).json(&poll).send().await {
             Ok(DeviceStatus::Approved { token, .. }) => return Ok(token.0),
             Ok(DeviceStatus::Denied) => return Err(failed("the sign-in was denied")),
             Ok(DeviceStatus::Expired) => return Err(expired()),
@@ -131,7 +132,7 @@ pub(super) async fn logout(cli: &Invocation<'_>) -> Outcome {
         let text = if was_there { "Deleted a sign-in that could not be read." } else { "You are not signed in." };
         return cli.show(&json!({"url": null, "sessionEnded": false}), text);
     };
-    let (url, ended) = (earlier.url.clone(), async { earlier.client()?.post(&["logout"]).send::<Value>().await }.await);
+    let (url, ended) = (earlier.url.clone(), async { earlier.client()?.call(LOGOUT, &[]).send().await }.await);
     let has_ended = match ended.map_err(|failure| (reason(&failure), failure.error)) {
         Ok(_) | Err((Some(Reason::Unauthenticated), _)) => true,
         Err((Some(Reason::Refused), _)) => {
@@ -149,7 +150,7 @@ pub(super) async fn logout(cli: &Invocation<'_>) -> Outcome {
 
 pub(super) async fn whoami(cli: &Invocation<'_>) -> Outcome {
     let console = console()?;
-    let caller: Caller = console.get(&["me"]).send().await?;
+    let caller = console.call(GET_ME, &[]).send().await?;
     if caller.must_set_up_two_factor {
         cli.say(&two_factor_notice(console.address()));
     }

@@ -1,11 +1,11 @@
 //! `members`. Shell.
 
-use bko_api_core::people::{Member, NewMember};
+use bko_api::console::{ADD_GRANT, ADD_MEMBER, LIST_GRANTS, LIST_MEMBERS, REMOVE_GRANT, REMOVE_MEMBER};
+use bko_api_core::people::{GrantedMember, Member, NewMember};
 use bko_api_core::problem::Reason;
 use bko_api_core::rights::Role;
 use bko_base::table;
 use clap::{Args, Subcommand};
-use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::session::{Invocation, all, cell, console, role};
@@ -42,16 +42,6 @@ enum MemberVerb {
     },
 }
 
-/// The answer to `set`.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Granted {
-    #[serde(flatten)]
-    member: Member,
-    #[serde(default)]
-    is_new_person: bool,
-}
-
 pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
     let project = match (args.platform, &cli.project) {
         (true, Some(_)) => return Err(usage("--platform and --app cannot be used together")),
@@ -62,13 +52,14 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
     if !is_placed && !matches!(args.verb, MemberVerb::List) {
         return Err(usage("no project was given").hint("pass --app NAME, or --platform"));
     }
-    let (path, place) = match &project {
-        Some(project) => (vec!["projects", project, "members"], format!("in {project}")),
-        None => (vec!["workspace", "grants"], "on the platform".into()),
+    let (list, add, remove, place) = match &project {
+        Some(project) => (LIST_MEMBERS, ADD_MEMBER, REMOVE_MEMBER, format!("in {project}")),
+        None => (LIST_GRANTS, ADD_GRANT, REMOVE_GRANT, "on the platform".into()),
     };
+    let path = Vec::from_iter(project.as_deref());
     let console = console()?;
     let members = async || -> Outcome<Vec<Member>> {
-        let members = all::<Member>(&console, &path).await?;
+        let members = all(&console, list.clone(), &path).await?;
         Ok(members.into_iter().filter(|member| !is_placed || member.project == project).collect())
     };
     match args.verb {
@@ -79,7 +70,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
         MemberVerb::Set { who, role } => {
             let (email, team) = if who.contains('@') { (Some(who), None) } else { (None, Some(who)) };
             let wanted = NewMember { role, email, team }.checked(project.as_deref()).map_err(failure)?;
-            let Granted { member, is_new_person } = console.post(&path).json(&wanted).send().await?;
+            let GrantedMember { member, is_new_person } = console.call(add, &path).json(&wanted).send().await?;
             if is_new_person {
                 let (who, flag) =
                     (name(&member), project.as_ref().map_or("--platform".into(), |it| format!("-a {it}")));
@@ -89,7 +80,8 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
                 ));
             }
             if let Some(project) = &project
-                && let Some(warning) = absence(project, &console.get(&["projects", project]).send().await)
+                && let Some(warning) =
+                    absence(project, &console.call(bko_api::console::get_project(), &[project]).send().await)
             {
                 cli.say(&format!("warning: {warning}"));
             }
@@ -99,7 +91,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
             let member = members().await?.into_iter().find(|member| name(member).eq_ignore_ascii_case(&who));
             let hint = "the role may come from a team; see `bko-install members list`";
             let member = member.ok_or_else(|| failed(format!("\"{who}\" was granted no role {place}")).hint(hint))?;
-            let member: Member = console.delete(&[&path[..], &[&member.id]].concat()).send().await?;
+            let member = console.call(remove, &[&path[..], &[&member.id]].concat()).send().await?;
             cli.show(&member, &format!("{} is no longer {} {place}.", name(&member), member.role.as_str()))
         }
     }

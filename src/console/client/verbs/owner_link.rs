@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use bko_api_core::people::Workspace;
+use bko_api::console::{CREATE_OWNER_LINK, GET_WORKSPACE};
 use bko_base::error::refused;
 use bko_engine::cli::{Global, Output, OutputArgs, connect, report};
 use serde_json::json;
 
 use super::admin_token;
-use super::dashboard::{Link, public_url, url};
+use super::dashboard::{public_url, url};
 use super::forward::Forward;
 use crate::Outcome;
 use crate::client::Client;
@@ -43,13 +43,13 @@ pub(super) async fn run(args: &OutputArgs, global: &Global) -> Outcome {
 ///
 /// # Errors
 /// When there is an owner, or the console has no public address or cannot be asked.
-pub async fn owner_link(cluster: kube::Client) -> Outcome<(String, u32)> {
+pub async fn owner_link(cluster: kube::Client) -> Outcome<(String, i64)> {
     let public = public_url(&cluster).await?.ok_or_else(|| {
         let hint = "set console.url, or run `bko-install people add EMAIL --role owner` with the admin token";
         refused("the console has no public address").hint(hint)
     })?;
     let (forward, console) = reach(cluster).await?;
-    let link: Link = forward.during(console.post(&["owner-link"]).send()).await?;
+    let link = forward.during(console.call(CREATE_OWNER_LINK, &[]).send()).await?;
     Ok((url(&public.parse().map_err(failed)?, &link.path)?, link.expires_in_seconds))
 }
 
@@ -61,7 +61,7 @@ pub async fn has_owner(cluster: kube::Client) -> Outcome<bool> {
     let (forward, console) = reach(cluster).await?;
     let mut attempts = 1;
     loop {
-        match forward.during(console.get(&["workspace"]).send::<Workspace>()).await {
+        match forward.during(console.call(GET_WORKSPACE, &[]).send()).await {
             Err(failure) if attempts < ATTEMPTS && is_temporary(&failure) => tokio::time::sleep(PAUSE).await,
             answer => return Ok(!answer?.owners.is_empty()),
         }

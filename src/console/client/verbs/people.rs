@@ -1,12 +1,12 @@
 //! `people`. Shell.
 
-use bko_api_core::people::{ChangedPerson, NewPerson, PasswordChange, Person, PersonChange};
+use bko_api::console::{ADD_PERSON, CHANGE_PASSWORD, CHANGE_PERSON, LIST_PEOPLE, REMOVE_PERSON};
+use bko_api_core::people::{NewPerson, PasswordChange, Person, PersonChange};
 use bko_api_core::rights::Role;
 use bko_api_core::tokens::TokenCounts;
 use bko_api_core::valid::{self, Secret};
 use bko_base::table;
 use clap::{Args, Subcommand};
-use reqwest::Method;
 
 use super::session::{Invocation, all, cell, console, day, list, role};
 use super::{account, prompt, two_factor};
@@ -83,7 +83,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
     let (console, same) = (console()?, PersonChange::default());
     let (email, change, done) = match verb {
         PersonVerb::List => {
-            let people: Vec<Person> = all(&console, &["workspace", "people"]).await?;
+            let people = all(&console, LIST_PEOPLE, &[]).await?;
             let head = ["EMAIL", "NAME", "ROLE", "TEAMS", "SIGN-IN", "SEEN", "2FA"];
             return cli.show(&people, &table::plain(head, people.iter().map(row)));
         }
@@ -97,7 +97,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
                 .await;
         }
         PersonVerb::Remove(Who { email }) => {
-            let person: Person = console.delete(&["workspace", "people", &email]).send().await?;
+            let person = console.call(REMOVE_PERSON, &[&email]).send().await?;
             return cli.show(&person, &format!("Removed {email} with their roles, tokens and sessions."));
         }
         PersonVerb::Password { email: None, revoke_tokens } => return own_password(cli, &console, revoke_tokens).await,
@@ -113,8 +113,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
             "is no longer linked to an account at the identity provider",
         ),
     };
-    let request = console.request(Method::PATCH, &["workspace", "people", &email]).json(&change);
-    let changed: ChangedPerson = request.send().await?;
+    let changed = console.call(CHANGE_PERSON, &[&email]).json(&change).send().await?;
     let mut text = format!("{email} {done}.{}", fate(changed.tokens, changed.person.disabled));
     if change.password.is_some() && changed.person.issuer.is_some() {
         text += &format!(
@@ -137,7 +136,7 @@ fn fate(TokenCounts { revoked_tokens, remaining_tokens }: TokenCounts, is_disabl
 }
 
 async fn add(cli: &Invocation<'_>, console: &Client, wanted: NewPerson) -> Outcome {
-    let person: Person = console.post(&["workspace", "people"]).json(&wanted).send().await?;
+    let person = console.call(ADD_PERSON, &[]).json(&wanted).send().await?;
     let (email, role) = (&person.email, person.role.map(|role| format!(" as {}", role.as_str())));
     if !person.has_password {
         cli.say(&format!("Without an OpenID provider, set a password: `bko-install people password {email}`."));
@@ -148,7 +147,7 @@ async fn add(cli: &Invocation<'_>, console: &Client, wanted: NewPerson) -> Outco
 async fn own_password(cli: &Invocation<'_>, console: &Client, revoke_tokens: bool) -> Outcome {
     let current = Secret(prompt::secret("current password").await?);
     let change = PasswordChange { current, password: prompt::new_password().await?, revoke_tokens };
-    let answer: TokenCounts = console.put(&["me", "password"]).json(&change).send().await?;
+    let answer = console.call(CHANGE_PASSWORD, &[]).json(&change).send().await?;
     let done = "Your password was changed, and you are signed out everywhere. Sign in with `bko-install login`.";
     cli.show(&answer, &format!("{done}{}", fate(answer, false)))
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use bko_api::Operation;
 use bko_api_core::page::{LONGEST_PAGE, Page, PageQuery};
 use bko_api_core::rights::{Grant, Role};
 use bko_base::printable::{self, printable};
@@ -57,10 +58,14 @@ pub(super) fn console() -> Outcome<Client> {
 }
 
 /// All pages of a list.
-pub(super) async fn all<T: DeserializeOwned>(console: &Client, path: &[&str]) -> Outcome<Vec<T>> {
+pub(super) async fn all<T: DeserializeOwned>(
+    console: &Client,
+    list: Operation<PageQuery, (), Page<T>>,
+    parameters: &[&str],
+) -> Outcome<Vec<T>> {
     let (mut items, mut query) = (Vec::new(), PageQuery { limit: Some(LONGEST_PAGE), ..PageQuery::default() });
     loop {
-        let page: Page<T> = console.get(path).query(&query).send().await?;
+        let page = console.call(list.clone(), parameters).query(&query).send().await?;
         items.extend(page.items);
         match page.next {
             None => return Ok(items),

@@ -1,10 +1,10 @@
 //! `teams`. Shell.
 
+use bko_api::console::{ADD_TEAM, CHANGE_TEAM, GET_TEAM, LIST_TEAMS, REMOVE_TEAM};
 use bko_api_core::people::{NewTeam, Team, TeamChange};
 use bko_api_core::rights::Role;
 use bko_base::table;
 use clap::{Args, Subcommand};
-use reqwest::Method;
 
 use super::session::{Invocation, all, cell, console, list};
 use crate::error::{failed, usage};
@@ -49,16 +49,16 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TeamVerb) -> Outcome {
     let console = console()?;
     let team: Team = match verb {
         TeamVerb::List => {
-            let teams = all(&console, &["teams"]).await?;
+            let teams = all(&console, LIST_TEAMS, &[]).await?;
             return cli.show(&teams, &rows(&teams));
         }
         TeamVerb::Delete { name } => {
-            let team: Team = console.delete(&["teams", &name]).send().await?;
+            let team = console.call(REMOVE_TEAM, &[&name]).send().await?;
             return cli.show(&team, &format!("Deleted the team {name}, and its roles."));
         }
         TeamVerb::Create { team: Named { name, emails, groups }, description } => {
             let wanted = NewTeam { name, description: description.unwrap_or_default(), members: emails, groups };
-            console.post(&["teams"]).json(&wanted).send().await?
+            console.call(ADD_TEAM, &[]).json(&wanted).send().await?
         }
         TeamVerb::Add(named) => change(&console, &named, added).await?,
         TeamVerb::Remove(named) => change(&console, &named, removed).await?,
@@ -70,9 +70,8 @@ async fn change(console: &Client, named: &Named, how: fn(&Team, &Named) -> Outco
     if named.emails.is_empty() && named.groups.is_empty() {
         return Err(usage("no person or group was given").hint("pass email addresses, or --group GROUP"));
     }
-    let path = ["teams", &named.name];
-    let change = how(&console.get(&path).send().await?, named)?;
-    console.request(Method::PATCH, &path).json(&change).send().await
+    let change = how(&console.call(GET_TEAM, &[&named.name]).send().await?, named)?;
+    console.call(CHANGE_TEAM, &[&named.name]).json(&change).send().await
 }
 
 fn added(team: &Team, named: &Named) -> Outcome<TeamChange> {

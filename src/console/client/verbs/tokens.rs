@@ -1,7 +1,8 @@
 //! `tokens`. Shell.
 
+use bko_api::console::{CREATE_TOKEN, GET_ME, LIST_ALL_TOKENS, LIST_TOKENS, REVOKE_TOKEN};
 use bko_api_core::rights::{Caller, Grant, Role};
-use bko_api_core::tokens::{IssuedToken, MOST_DAYS, NewToken, Token, USUAL_DAYS};
+use bko_api_core::tokens::{MOST_DAYS, NewToken, Token, USUAL_DAYS};
 use bko_api_core::valid::is_uuid;
 use bko_base::table;
 use clap::{Subcommand, value_parser};
@@ -46,13 +47,13 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
             let ceiling = role.map(|role| Grant { role, project: cli.project.clone() });
             let wanted = NewToken { name, days: Some(days), ceiling };
             let console = console()?;
-            let issued: IssuedToken = console.post(&["tokens"]).json(&wanted).send().await?;
+            let issued = console.call(CREATE_TOKEN, &[]).json(&wanted).send().await?;
             let (most, end) = (reach(wanted.ceiling.as_ref()), day(Some(issued.about.expires_at)));
             cli.say(&format!("This token expires on {end}, and will not be shown again. It can act as {most}."));
             cli.show(&issued, &issued.token.0)?;
             // The token is made, so a failure here is none of the command.
             if let Some(ceiling) = &wanted.ceiling
-                && let Ok(owner) = console.get(&["me"]).send::<Caller>().await
+                && let Ok(owner) = console.call(GET_ME, &[]).send().await
                 && let Some(warning) = shortfall(&owner, ceiling)
             {
                 cli.say(&format!("warning: {warning}"));
@@ -60,8 +61,8 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
             Ok(())
         }
         TokenVerb::List { everybody } => {
-            let path: &[&str] = if everybody { &["workspace", "tokens"] } else { &["tokens"] };
-            let mut tokens: Vec<Token> = all(&console()?, path).await?;
+            let list = if everybody { LIST_ALL_TOKENS } else { LIST_TOKENS };
+            let mut tokens = all(&console()?, list, &[]).await?;
             // Those that work in the project.
             let own = |token: &Token| token.ceiling.as_ref().and_then(|ceiling| ceiling.project.clone());
             tokens.retain(|token| own(token).zip(cli.project.as_ref()).is_none_or(|(own, named)| own == *named));
@@ -72,7 +73,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
             Err(usage("expected the id of a token").hint("`bko-install tokens list` shows the ids"))
         }
         TokenVerb::Revoke { id } => {
-            let token: Token = console()?.delete(&["tokens", &id]).send().await?;
+            let token = console()?.call(REVOKE_TOKEN, &[&id]).send().await?;
             cli.show(&token, &format!("Revoked the token \"{}\" of {}.", token.name, token.email))
         }
     }

@@ -1,5 +1,6 @@
 //! The verbs that require and reset two-factor authentication. People set it up in the dashboard. Shell.
 
+use bko_api::console::{RESET_TWO_FACTOR, SET_TWO_FACTOR_POLICY};
 use bko_api_core::people::Person;
 use bko_api_core::two_factor::TwoFactorPolicy;
 use bko_api_core::valid;
@@ -50,7 +51,7 @@ pub(super) async fn reset(cli: &Invocation<'_>, console: &Client, email: &str) -
 /// `people require-two-factor`.
 pub(super) async fn require(cli: &Invocation<'_>, console: &Client, required: bool) -> Outcome {
     let wanted = TwoFactorPolicy { required };
-    let policy: TwoFactorPolicy = console.put(&["workspace", "two-factor"]).json(&wanted).send().await?;
+    let policy = console.call(SET_TWO_FACTOR_POLICY, &[]).json(&wanted).send().await?;
     let text = if policy.required {
         "Two-factor authentication is now required. People who have a password must set it up in the dashboard before \
          they can do anything else. Existing tokens keep working."
@@ -61,7 +62,7 @@ pub(super) async fn require(cli: &Invocation<'_>, console: &Client, required: bo
 }
 
 async fn request_reset(console: &Client, email: &str) -> Outcome<Person> {
-    console.delete(&["workspace", "people", email, "two-factor"]).send().await
+    console.call(RESET_TWO_FACTOR, &[email]).send().await
 }
 
 fn was_reset(person: &Person) -> String {

@@ -3,8 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::{Body, to_bytes};
-use axum::http::Method;
-use bko_api::{Call, Need, Route};
+use bko_api::{Call, Need, Operation};
 use futures::stream;
 use tower::ServiceExt as _;
 
@@ -23,12 +22,12 @@ async fn count(call: Call) -> Outcome<usize> {
 
 impl World {
     fn new() -> Self {
-        let (folder, route) =
-            (tempfile::tempdir().unwrap(), |method, id| Route::new(method, "/api/{a}", id, Need::Nothing, ""));
+        let folder = tempfile::tempdir().unwrap();
         let config = Config {
             endpoints: vec![
-                route(Method::POST, "count").gives(count),
-                route(Method::GET, "lines").streams(|_| async { Ok(stream::pending::<u8>()) }),
+                Operation::post("/api/{a}", "count", Need::Nothing).serve(count),
+                Operation::get("/api/{a}", "lines", Need::Nothing)
+                    .stream(|_: Call| async { Outcome::Ok(stream::pending::<u8>()) }),
             ],
             state: Arc::new(AtomicUsize::new(0)),
             sections: Vec::new(),

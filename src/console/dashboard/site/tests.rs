@@ -69,11 +69,11 @@ struct Browser(Router, Arc<Played>);
 impl Browser {
     fn new() -> Self {
         let routes = vec![
-            Route::new(Method::GET, "/api/echo", "echo", Need::SignIn, ""),
-            Route::new(Method::GET, "/api/count", "count", Need::SignIn, ""),
-            Route::new(Method::GET, "/api/full", "full", Need::SignIn, ""),
-            Route::new(Method::GET, "/api/secret", "secret", Need::Platform(Right::ViewPlatform), ""),
-            Route::new(Method::POST, "/api/{project}", "grow", Need::Project(Right::Change), ""),
+            Route::new(Method::GET, "/api/echo", "echo", Need::SignIn),
+            Route::new(Method::GET, "/api/count", "count", Need::SignIn),
+            Route::new(Method::GET, "/api/full", "full", Need::SignIn),
+            Route::new(Method::GET, "/api/secret", "secret", Need::Platform(Right::ViewPlatform)),
+            Route::new(Method::POST, "/api/{project}", "grow", Need::Project(Right::Change)),
         ];
         let api = Arc::new(Played { routes, calls: Mutex::default() });
         Self(router(api.clone(), vec![("played", &PAGES)], CancellationToken::new()).unwrap(), api)

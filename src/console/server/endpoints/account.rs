@@ -1,7 +1,7 @@
 //! The caller's own account and sessions.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Route};
+use bko_api::console::{END_OTHER_SESSIONS, END_SESSION, GET_ACCOUNT, LIST_SESSIONS};
+use bko_api::{Call, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::account::{Account, EndedSessions, OpenSession};
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::rights::Credential;
@@ -10,25 +10,11 @@ use bko_api_store::Hash;
 use crate::console::Console;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let own = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
-    let (all, one) = ("/api/me/sessions", "/api/me/sessions/{session}");
     vec![
-        own(Method::GET, "/api/me/account", "getAccount", "Shows the caller's account. Needs a session, not a token.")
-            .gives(show),
-        own(
-            Method::GET,
-            all,
-            "listSessions",
-            "Lists the caller's sessions, newest first. Needs a session, not a token.",
-        )
-        .with_query::<PageQuery>()
-        .gives(list),
-        own(Method::DELETE, all, "endOtherSessions", "Signs out all of the caller's sessions except the current one.")
-            .audited_as("Sign out other sessions")
-            .gives(end_others),
-        own(Method::DELETE, one, "endSession", "Signs out one of the caller's sessions. Needs a session, not a token.")
-            .audited_as("Sign out a session")
-            .gives(end),
+        GET_ACCOUNT.serve(show),
+        LIST_SESSIONS.serve(list),
+        END_OTHER_SESSIONS.serve(end_others),
+        END_SESSION.serve(end),
     ]
 }
 
@@ -47,9 +33,9 @@ async fn show(call: Call) -> Outcome<Account> {
     console.store.account(call.caller.id.as_deref().unwrap_or_default()).await
 }
 
-async fn list(call: Call) -> Outcome<Page<OpenSession>> {
+async fn list(call: Call, query: PageQuery) -> Outcome<Page<OpenSession>> {
     let console = call.state::<Console>()?;
-    console.store.sessions(&current(&console, &call)?, &call.query()?).await
+    console.store.sessions(&current(&console, &call)?, &query).await
 }
 
 async fn end(call: Call) -> Outcome<OpenSession> {

@@ -1,7 +1,7 @@
 //! Reading the audit trail.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::{LIST_AUDIT, LIST_PROJECT_AUDIT, VERIFY_AUDIT};
+use bko_api::{Call, Endpoint, Outcome, Problem, Reason, Right};
 use bko_api_core::audit::{AuditCheck, AuditEntry, AuditQuery};
 use bko_api_core::page::Page;
 use jiff::Timestamp;
@@ -9,23 +9,10 @@ use jiff::Timestamp;
 use crate::console::Console;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let get = |path, id, need, summary| Route::new(Method::GET, path, id, need, summary);
-    let (manager, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
-    let of_project =
-        "Lists a project's audit entries since its creation, newest first. A platform-admin gets earlier ones too.";
-    vec![
-        get("/api/audit", "listAudit", manager, "Lists the audit trail, the newest first.")
-            .with_query::<AuditQuery>()
-            .gives(list),
-        get("/api/audit/verify", "verifyAudit", manager, "Checks the trail's chain of hashes.").gives(check),
-        get("/api/projects/{project}/audit", "listProjectAudit", admin, of_project)
-            .with_query::<AuditQuery>()
-            .gives(list),
-    ]
+    vec![LIST_AUDIT.serve(list), VERIFY_AUDIT.serve(check), LIST_PROJECT_AUDIT.serve(list)]
 }
 
-async fn list(call: Call) -> Outcome<Page<AuditEntry>> {
-    let mut query: AuditQuery = call.query()?;
+async fn list(call: Call, mut query: AuditQuery) -> Outcome<Page<AuditEntry>> {
     if let Some(project) = call.parameters.get("project")
         && query.project.get_or_insert_with(|| project.clone()).as_str() != project.as_str()
     {

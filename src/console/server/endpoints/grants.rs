@@ -1,83 +1,44 @@
 //! Grants: those of the workspace, and a project's members. The path's project tells them apart.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::{
+    ADD_GRANT, ADD_MEMBER, LIST_GRANTS, LIST_MEMBERS, LIST_PERSON_GRANTS, LIST_TEAM_GRANTS, REMOVE_GRANT, REMOVE_MEMBER,
+};
+use bko_api::{Call, Endpoint, Outcome, Problem, Reason, Right};
 use bko_api_core::page::{Page, PageQuery};
-use bko_api_core::people::{Member, NewMember};
-use schemars::JsonSchema;
-use serde::Serialize;
+use bko_api_core::people::{GrantedMember, Member, NewMember};
 
 use crate::console::Console;
 use crate::lifetimes;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let (grants, one_grant) = ("/api/workspace/grants", "/api/workspace/grants/{grant}");
-    let (members, member) = ("/api/projects/{project}/members", "/api/projects/{project}/members/{grant}");
-    let (persons, teams) = ("/api/workspace/people/{person}/grants", "/api/teams/{team}/grants");
-    let (viewer, manager) = (Need::Platform(Right::ViewPlatform), Need::Platform(Right::ManagePlatform));
-    let admin = Need::Project(Right::Manage);
     vec![
-        Route::new(Method::GET, grants, "listGrants", viewer, "Lists the grants of the platform and of all projects.")
-            .with_query::<PageQuery>()
-            .gives(list),
-        Route::new(Method::POST, grants, "addGrant", manager, "Grants a role on the platform.")
-            .audited_as("Grant a platform role")
-            .takes(grant),
-        Route::new(Method::DELETE, one_grant, "removeGrant", manager, "Revokes any role.")
-            .audited_as("Revoke a role")
-            .gives(revoke),
-        Route::new(
-            Method::GET,
-            persons,
-            "listPersonGrants",
-            viewer,
-            "Lists a person's grants, including those through teams.",
-        )
-        .with_query::<PageQuery>()
-        .gives(of_person),
-        Route::new(Method::GET, teams, "listTeamGrants", viewer, "Lists a team's grants.")
-            .with_query::<PageQuery>()
-            .gives(of_team),
-        Route::new(Method::GET, members, "listMembers", Need::Project(Right::View), "Lists a project's grants.")
-            .with_query::<PageQuery>()
-            .gives(list),
-        Route::new(Method::POST, members, "addMember", admin, "Grants a role in a project.")
-            .audited_as("Grant a project role")
-            .takes(grant),
-        Route::new(Method::DELETE, member, "removeMember", admin, "Revokes a role in a project.")
-            .audited_as("Revoke a project role")
-            .gives(revoke),
+        LIST_GRANTS.serve(list),
+        ADD_GRANT.serve(grant),
+        REMOVE_GRANT.serve(revoke),
+        LIST_PERSON_GRANTS.serve(of_person),
+        LIST_TEAM_GRANTS.serve(of_team),
+        LIST_MEMBERS.serve(list),
+        ADD_MEMBER.serve(grant),
+        REMOVE_MEMBER.serve(revoke),
     ]
-}
-
-/// A role that has just been granted.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct GrantedMember {
-    /// The grant.
-    #[serde(flatten)]
-    member: Member,
-    /// Whether nobody had its address, which has become a person. It may be mistyped.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_new_person: bool,
 }
 
 fn project(call: &Call) -> Option<&str> {
     call.parameters.get("project").map(String::as_str)
 }
 
-async fn list(call: Call) -> Outcome<Page<Member>> {
+async fn list(call: Call, query: PageQuery) -> Outcome<Page<Member>> {
     let console = call.state::<Console>()?;
     let parent = console.parent(project(&call));
-    console.store.members(parent.as_deref().or(project(&call)), &call.query()?).await
+    console.store.members(parent.as_deref().or(project(&call)), &query).await
 }
 
-async fn of_person(call: Call) -> Outcome<Page<Member>> {
-    call.state::<Console>()?.store.grants_of_person(call.parameter("person"), &call.query()?).await
+async fn of_person(call: Call, query: PageQuery) -> Outcome<Page<Member>> {
+    call.state::<Console>()?.store.grants_of_person(call.parameter("person"), &query).await
 }
 
-async fn of_team(call: Call) -> Outcome<Page<Member>> {
-    call.state::<Console>()?.store.grants_of_team(call.parameter("team"), &call.query()?).await
+async fn of_team(call: Call, query: PageQuery) -> Outcome<Page<Member>> {
+    call.state::<Console>()?.store.grants_of_team(call.parameter("team"), &query).await
 }
 
 async fn grant(call: Call, member: NewMember) -> Outcome<GrantedMember> {

@@ -1,7 +1,7 @@
 //! The workspace and its people. The store sees to it that only an owner touches owners.
 
-use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::{ADD_PERSON, CHANGE_PERSON, GET_PERSON, GET_WORKSPACE, LIST_PEOPLE, REMOVE_PERSON};
+use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::account::Account;
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::people::{ChangedPerson, NewPerson, Person, PersonChange, Workspace};
@@ -11,21 +11,13 @@ use bko_api_core::valid::Secret;
 use crate::console::Console;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let (all, one) = ("/api/workspace/people", "/api/workspace/people/{person}");
-    let (viewer, manager) = (Need::Platform(Right::ViewPlatform), Need::Platform(Right::ManagePlatform));
     vec![
-        Route::new(Method::GET, "/api/workspace", "getWorkspace", viewer, "Shows the workspace.").gives(workspace),
-        Route::new(Method::GET, all, "listPeople", viewer, "Lists people.").with_query::<PageQuery>().gives(list),
-        Route::new(Method::POST, all, "addPerson", manager, "Adds a person. Only an owner adds an owner.")
-            .audited_as("Add a person")
-            .takes(add),
-        Route::new(Method::GET, one, "getPerson", viewer, "Shows a person, by uuid or email address.").gives(show),
-        Route::new(Method::PATCH, one, "changePerson", manager, "Changes a person. Only an owner changes an owner.")
-            .audited_as("Change a person")
-            .takes(change),
-        Route::new(Method::DELETE, one, "removePerson", manager, "Removes a person with all grants and credentials.")
-            .audited_as("Remove a person")
-            .gives(remove),
+        GET_WORKSPACE.serve(workspace),
+        LIST_PEOPLE.serve(list),
+        ADD_PERSON.serve(add),
+        GET_PERSON.serve(show),
+        CHANGE_PERSON.serve(change),
+        REMOVE_PERSON.serve(remove),
     ]
 }
 
@@ -33,8 +25,8 @@ async fn workspace(call: Call) -> Outcome<Workspace> {
     call.state::<Console>()?.store.workspace().await
 }
 
-async fn list(call: Call) -> Outcome<Page<Person>> {
-    call.state::<Console>()?.store.people(&call.query()?).await
+async fn list(call: Call, query: PageQuery) -> Outcome<Page<Person>> {
+    call.state::<Console>()?.store.people(&query).await
 }
 
 async fn show(call: Call) -> Outcome<Account> {

@@ -1,30 +1,24 @@
 //! Teams. None can have the role `owner`, so who manages them cannot name owners.
 
-use axum::http::Method;
-use bko_api::{Call, Endpoint, Need, Outcome, Right, Route};
+use bko_api::console::{ADD_TEAM, CHANGE_TEAM, GET_TEAM, LIST_TEAMS, REMOVE_TEAM};
+use bko_api::{Call, Endpoint, Outcome};
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::people::{NewTeam, Team, TeamChange};
 
 use crate::console::Console;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let (all, one) = ("/api/teams", "/api/teams/{team}");
-    let (viewer, manager) = (Need::Platform(Right::ViewPlatform), Need::Platform(Right::ManagePlatform));
     vec![
-        Route::new(Method::GET, all, "listTeams", viewer, "Lists teams.").with_query::<PageQuery>().gives(list),
-        Route::new(Method::POST, all, "addTeam", manager, "Adds a team.").audited_as("Add a team").takes(add),
-        Route::new(Method::GET, one, "getTeam", viewer, "Shows a team, by its name.").gives(show),
-        Route::new(Method::PATCH, one, "changeTeam", manager, "Changes a team or its members.")
-            .audited_as("Change a team")
-            .takes(change),
-        Route::new(Method::DELETE, one, "removeTeam", manager, "Removes a team with its grants.")
-            .audited_as("Remove a team")
-            .gives(remove),
+        LIST_TEAMS.serve(list),
+        ADD_TEAM.serve(add),
+        GET_TEAM.serve(show),
+        CHANGE_TEAM.serve(change),
+        REMOVE_TEAM.serve(remove),
     ]
 }
 
-async fn list(call: Call) -> Outcome<Page<Team>> {
-    call.state::<Console>()?.store.teams(&call.query()?).await
+async fn list(call: Call, query: PageQuery) -> Outcome<Page<Team>> {
+    call.state::<Console>()?.store.teams(&query).await
 }
 
 async fn show(call: Call) -> Outcome<Team> {

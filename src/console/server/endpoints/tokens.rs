@@ -1,7 +1,7 @@
 //! A person's tokens.
 
-use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::{CREATE_TOKEN, LIST_ALL_TOKENS, LIST_TOKENS, REVOKE_TOKEN};
+use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::tokens::{IssuedToken, NewToken, Token};
 
@@ -9,20 +9,11 @@ use crate::console::Console;
 use crate::lifetimes;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let own = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
-    let manager = Need::Platform(Right::ManagePlatform);
-    let revokes = "Revokes a token. A platform-admin may revoke other people's, and only an owner an owner's.";
     vec![
-        own(Method::GET, "/api/tokens", "listTokens", "Lists the caller's tokens. The admin token gets everybody's.")
-            .with_query::<PageQuery>()
-            .gives(list),
-        own(Method::POST, "/api/tokens", "createToken", "Creates a token. Needs a session, not a token.")
-            .audited_as("Create a token")
-            .takes(create),
-        own(Method::DELETE, "/api/tokens/{token}", "revokeToken", revokes).audited_as("Revoke a token").gives(revoke),
-        Route::new(Method::GET, "/api/workspace/tokens", "listAllTokens", manager, "Lists everybody's tokens.")
-            .with_query::<PageQuery>()
-            .gives(list_all),
+        LIST_TOKENS.serve(list),
+        CREATE_TOKEN.serve(create),
+        REVOKE_TOKEN.serve(revoke),
+        LIST_ALL_TOKENS.serve(list_all),
     ]
 }
 
@@ -35,12 +26,12 @@ fn person(caller: &Caller) -> Outcome<Option<&str>> {
     Ok(caller.id.as_deref())
 }
 
-async fn list(call: Call) -> Outcome<Page<Token>> {
-    call.state::<Console>()?.store.tokens(person(&call.caller)?, &call.query()?).await
+async fn list(call: Call, query: PageQuery) -> Outcome<Page<Token>> {
+    call.state::<Console>()?.store.tokens(person(&call.caller)?, &query).await
 }
 
-async fn list_all(call: Call) -> Outcome<Page<Token>> {
-    call.state::<Console>()?.store.tokens(None, &call.query()?).await
+async fn list_all(call: Call, query: PageQuery) -> Outcome<Page<Token>> {
+    call.state::<Console>()?.store.tokens(None, &query).await
 }
 
 async fn create(call: Call, token: NewToken) -> Outcome<IssuedToken> {

@@ -4,9 +4,10 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::{Body, to_bytes};
-use axum::http::{Method, Request};
+use axum::http::Request;
 use axum::response::Response;
-use bko_api::{Call, Endpoint, LONGEST_BODY, Need, Outcome, Problem, Reason, Right, Route, Running};
+use bko_api::need::DEVELOPER;
+use bko_api::{Call, Endpoint, LONGEST_BODY, Operation, Outcome, Problem, Reason, Running};
 use futures::stream;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -20,12 +21,12 @@ const PART: Part =
     Part { family: "played", endpoints: played, pages: &[], start: |_| Ok(Running::new(AtomicUsize::new(0))) };
 
 fn played() -> Vec<Endpoint> {
-    let route = |method, path, id| Route::new(method, path, id, Need::Project(Right::Change), "");
     vec![
-        route(Method::GET, "/api/{project}/count", "read").gives(read),
-        route(Method::POST, "/api/{project}/count", "count").gives(count),
-        route(Method::GET, "/api/{project}/panic", "panic").gives(fail),
-        route(Method::GET, "/api/{project}/lines", "lines").streams(|_| async { Ok(stream::pending::<u8>()) }),
+        Operation::get("/api/{project}/count", "read", DEVELOPER).serve(read),
+        Operation::post("/api/{project}/count", "count", DEVELOPER).serve(count),
+        Operation::get("/api/{project}/panic", "panic", DEVELOPER).serve(fail),
+        Operation::get("/api/{project}/lines", "lines", DEVELOPER)
+            .stream(|_: Call| async { Outcome::Ok(stream::pending::<u8>()) }),
     ]
 }
 

@@ -1,8 +1,8 @@
 //! The command line's sign-in, after RFC 8628: it asks for a code and polls, and a person confirms the code.
 
-use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
-use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Route};
+use bko_api::console::{POLL_DEVICE_SIGN_IN, START_DEVICE_SIGN_IN};
+use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::device::{DeviceCode, DevicePoll, DeviceStart, DeviceStatus, user_code};
 use bko_api_store::Device;
 use minijinja::context;
@@ -16,13 +16,11 @@ use crate::enrolment;
 const PATH: &str = "/auth/device";
 
 pub(super) fn start_endpoint() -> Endpoint {
-    let summary = "Starts a command-line sign-in, which a person confirms in a browser.";
-    Route::new(Method::POST, "/api/cli/device", "startDeviceSignIn", Need::Nothing, summary).takes(start)
+    START_DEVICE_SIGN_IN.serve(start)
 }
 
 pub(super) fn poll_endpoint() -> Endpoint {
-    let summary = "Reports whether a command-line sign-in was confirmed, and then returns its session once.";
-    Route::new(Method::POST, "/api/cli/device/token", "pollDeviceSignIn", Need::Nothing, summary).takes(poll)
+    POLL_DEVICE_SIGN_IN.serve(poll)
 }
 
 async fn start(call: Call, asked: DeviceStart) -> Outcome<DeviceCode> {

@@ -3,14 +3,14 @@
 //! Its code is the fragment, which a browser sends to no server. So no proxy logs it, and no preview uses it up: a
 //! script puts it into a form, and a person presses the button.
 
-use axum::http::{HeaderValue, Method, header};
+use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::CREATE_ADMIN_LINK;
+use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
+use bko_api_core::account::AdminLink;
 use minijinja::{Value, context};
-use schemars::JsonSchema;
-use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use super::pages::{Page, redirect};
@@ -25,21 +25,8 @@ const SCRIPT: &str = "(onhashchange = () => { if (location.hash) { \
     document.getElementById('code').value = location.hash; document.getElementById('paste').hidden = true; \
     history.replaceState(null, '', location.pathname); } })();";
 
-/// A link that signs one browser in with the admin token.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct AdminLink {
-    /// What to add to any address of the console. It is a secret.
-    path: String,
-    /// How long it can be used.
-    expires_in_seconds: i64,
-}
-
 pub(super) fn endpoint() -> Endpoint {
-    let summary = "Creates a one-time link that signs a browser in with the admin token.";
-    Route::new(Method::POST, "/api/admin-link", "createAdminLink", Need::Platform(Right::ManageOwners), summary)
-        .audited_as("Create a sign-in link")
-        .gives(create)
+    CREATE_ADMIN_LINK.serve(create)
 }
 
 /// A session that could make links would never end.

@@ -3,13 +3,13 @@
 //! Its code is the fragment, as in [`super::link`]. Nothing is stored of it: every link ends when there is an owner,
 //! and the last owner stays.
 
-use axum::http::Method;
 use axum::response::Response;
-use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::CREATE_OWNER_LINK;
+use bko_api::{Call, Endpoint, Outcome, Problem, Reason};
+use bko_api_core::account::OwnerLink;
 use bko_api_core::valid::{self, SHORTEST_PASSWORD, Secret};
 use bko_api_store::Session;
 use minijinja::context;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::keys::Sealed;
@@ -33,21 +33,8 @@ impl Sealed for Invitation {
     const SECONDS: i64 = 3600;
 }
 
-/// A link on which the first owner signs up.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct OwnerLink {
-    /// What to add to any address of the console. It is a secret.
-    path: String,
-    /// How long it can be used.
-    expires_in_seconds: i64,
-}
-
 pub(super) fn endpoint() -> Endpoint {
-    let summary = "Creates a one-time link on which the first owner signs up, if there is no owner yet.";
-    Route::new(Method::POST, "/api/owner-link", "createOwnerLink", Need::Platform(Right::ManageOwners), summary)
-        .audited_as("Create a link for the first owner")
-        .gives(create)
+    CREATE_OWNER_LINK.serve(create)
 }
 
 async fn create(call: Call) -> Outcome<OwnerLink> {

@@ -1,8 +1,8 @@
 //! Signing in with a local password, and changing one's own.
 
-use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
-use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Route};
+use bko_api::console::CHANGE_PASSWORD;
+use bko_api::{Call, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::people::PasswordChange;
 use bko_api_core::rights::Credential;
 use bko_api_core::tokens::TokenCounts;
@@ -90,11 +90,7 @@ pub(super) async fn check(
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    let summary =
-        "Changes the caller's password, signs out all of their sessions, and optionally revokes their tokens.";
-    Route::new(Method::PUT, "/api/me/password", "changePassword", Need::SignIn, summary)
-        .audited_as("Change own password")
-        .takes(change)
+    CHANGE_PASSWORD.serve(change)
 }
 
 async fn change(call: Call, change: PasswordChange) -> Outcome<TokenCounts> {

@@ -2,12 +2,12 @@
 
 use axum::http::{Method, header};
 use axum::response::{IntoResponse as _, Response};
-use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Route};
+use bko_api::console::LOGOUT;
+use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
+use bko_api_core::account::Done;
 use bko_api_core::rights::Credential;
 use bko_api_store::{Hash, Session};
 use minijinja::context;
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use super::browser::encode;
 use super::handover;
@@ -18,10 +18,6 @@ use crate::credential::{self, SESSION_COOKIE, bearer};
 
 const BY_LINK: &str =
     "With the cluster's kubeconfig, run bko-install cluster dashboard. It opens a link that signs you in.";
-
-/// A success, of which there is nothing more to say.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Done {}
 
 pub(super) async fn home() -> Response {
     redirect("/ui/", Vec::new())
@@ -104,9 +100,7 @@ pub(super) async fn end(console: &Console, session: &str) -> Outcome<()> {
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    Route::new(Method::POST, "/api/logout", "logout", Need::SignIn, "Signs out the caller's session.")
-        .audited_as("Sign out the current session")
-        .gives(logout)
+    LOGOUT.serve(logout)
 }
 
 async fn logout(call: Call) -> Outcome<Done> {

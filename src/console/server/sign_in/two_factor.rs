@@ -1,7 +1,10 @@
 //! The endpoints that set up, change, require and reset two-factor authentication.
 
-use axum::http::Method;
-use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
+use bko_api::console::{
+    DISABLE_TWO_FACTOR, ENABLE_TWO_FACTOR, GET_TWO_FACTOR, GET_TWO_FACTOR_SETUP, RENEW_RECOVERY_CODES,
+    RESET_TWO_FACTOR, SET_TWO_FACTOR_POLICY, START_TWO_FACTOR_SETUP,
+};
+use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::people::Person;
 use bko_api_core::rights::Credential;
 use bko_api_core::two_factor::{
@@ -18,40 +21,15 @@ use super::{password, totp};
 use crate::console::Console;
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    let own = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
-    let owners = |method, path, id, summary| Route::new(method, path, id, Need::Platform(Right::ManageOwners), summary);
-    let (state, setup) = ("/api/me/two-factor", "/api/me/two-factor/setup");
-    let (off, codes) = ("/api/me/two-factor/disable", "/api/me/two-factor/recovery-codes");
-    let (policy, other) = ("/api/workspace/two-factor", "/api/workspace/people/{person}/two-factor");
-    let enables = "Turns two-factor authentication on, closes the caller's other sessions, and returns recovery codes.";
-    let resets = "Removes another person's second factor and recovery codes, and closes that person's sessions.";
     vec![
-        own(Method::GET, state, "getTwoFactor", "Shows whether the caller uses two-factor authentication.").gives(show),
-        own(
-            Method::POST,
-            setup,
-            "startTwoFactorSetup",
-            "Creates a key for an authenticator app, valid for 30 minutes.",
-        )
-        .audited_as("Start setting up two-factor authentication")
-        .takes(start_setup),
-        own(Method::GET, setup, "getTwoFactorSetup", "Shows the key that this session is setting up.")
-            .gives(show_setup),
-        own(Method::POST, state, "enableTwoFactor", enables)
-            .audited_as("Turn on two-factor authentication")
-            .takes(enable),
-        own(Method::POST, off, "disableTwoFactor", "Turns the caller's two-factor authentication off.")
-            .audited_as("Turn off two-factor authentication")
-            .takes(disable),
-        own(Method::POST, codes, "renewRecoveryCodes", "Replaces all of the caller's recovery codes.")
-            .audited_as("Generate new recovery codes")
-            .takes(renew),
-        owners(Method::PUT, policy, "setTwoFactorPolicy", "Sets whether people with a password need a second factor.")
-            .audited_as("Change whether two-factor authentication is required")
-            .takes(set_policy),
-        owners(Method::DELETE, other, "resetTwoFactor", resets)
-            .audited_as("Reset a person's two-factor authentication")
-            .gives(reset),
+        GET_TWO_FACTOR.serve(show),
+        START_TWO_FACTOR_SETUP.serve(start_setup),
+        GET_TWO_FACTOR_SETUP.serve(show_setup),
+        ENABLE_TWO_FACTOR.serve(enable),
+        DISABLE_TWO_FACTOR.serve(disable),
+        RENEW_RECOVERY_CODES.serve(renew),
+        SET_TWO_FACTOR_POLICY.serve(set_policy),
+        RESET_TWO_FACTOR.serve(reset),
     ]
 }
 

@@ -27,7 +27,7 @@ const HOSTILE: &str = r#"") OR {app_uid=~".*"} * | fields \ <lc:_msg> #"#;
 pub(super) async fn stored_logs_are_searched_as_text_within_one_app(cluster: Arc<Cluster>) -> Result<()> {
     let (shop, noisy) = (create(&cluster, "store-shop").await?, create(&cluster, "store-noisy").await?);
     fails(&shop, &["--since", "1h"], "apps.logs.enabled=true").await?;
-    fails(&shop, &["--since", "14:00"], "--since \"14:00\" is not a valid time").await?;
+    fails(&shop, &["--since", "14:00"], "since \"14:00\" is not a valid time").await?;
     fails(&shop, &["--since", "1h", "--until", "2h"], "later than until").await?;
 
     let store = log_store::start(&cluster).await?;

@@ -7,9 +7,9 @@ use clap::Args;
 use serde_json::json;
 
 use crate::cli::session::Cli;
+use crate::data::api::sockets::{DumpFormat, ExportStart, EXPORT_DATABASE};
 use crate::data::cli::download;
 use crate::ops::{Outcome, usage};
-use crate::processes::wire::{DumpFormat, ExportStart};
 
 #[derive(Args)]
 pub(crate) struct ExportArgs {
@@ -47,7 +47,7 @@ pub(super) async fn run(cli: &Cli, ExportArgs { name, file, format }: ExportArgs
 
 /// Writes a dump of a database to a file.
 pub(super) async fn save(cli: &Cli, (kind, name): (AddonKind, &str), file: &Path, format: DumpFormat) -> Outcome {
-    let call = cli.open().await?.call("exportDatabase", &[kind.name(), name])?;
+    let call = cli.open().await?.call(EXPORT_DATABASE, &[kind.name(), name]);
     let Some(bytes) = download::save(cli, call, &ExportStart { format }, file).await? else { return Ok(()) };
     let text = format!("Exported {name} to {}, {}.", file.display(), bko_base::quantity::size(bytes));
     cli.show(&json!({"name": name, "file": file.to_string_lossy(), "format": format, "bytes": bytes}), &text)

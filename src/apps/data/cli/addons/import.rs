@@ -11,10 +11,10 @@ use serde_json::json;
 
 use crate::api::Backend;
 use crate::cli::session::Cli;
+use crate::data::api::sockets::{DumpFormat, IMPORT_DATABASE, ImportEnd, ImportStart};
 use crate::data::ops::addons::import::{ALL_OR_NOTHING, Dump};
 use crate::ops::{Outcome, refused, usage};
 use crate::processes::cli::remote;
-use crate::processes::wire::{DumpFormat, ImportEnd, ImportStart};
 
 /// How long the backup before an import may take to begin.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
@@ -38,9 +38,9 @@ pub(super) async fn run(cli: &Cli, kind: AddonKind, args: ImportArgs) -> Outcome
     let (app, dump) = (&cli.open().await?, open(kind, &args.file)?);
     let format = if dump.is_archive() { DumpFormat::Custom } else { DumpFormat::Plain };
     let mut session =
-        app.call("importDatabase", &[kind.name(), &name])?.connect(&ImportStart { format, replace }).await?;
+        app.call(IMPORT_DATABASE, &[kind.name(), &name]).connect(&ImportStart { format, replace }).await?;
     // A database that cannot take the dump is not backed up for it.
-    while !matches!(remote::next::<ImportEnd>(cli, &mut session).await?, Received::Ready(_)) {}
+    while !matches!(remote::next(cli, &mut session).await?, Received::Ready(_)) {}
     let database = if no_backup { None } else { Some(app.addon(kind, &name).await?) };
     let (backs_up, is_attached) = database.map_or((false, false), |it| (it.has_backup_location(), it.attached));
     if replace && !backs_up && !no_backup {
@@ -69,7 +69,7 @@ fn restore_command(app: &str, (kind, name): (AddonKind, &str), backup: &str, is_
 }
 
 /// The dump is read, unpacked and checked on this machine, so the console holds no more of it than it passes on.
-async fn send(cli: &Cli, session: &mut Session, dump: Dump) -> Outcome<ImportEnd> {
+async fn send(cli: &Cli, session: &mut Session<ImportEnd>, dump: Dump) -> Outcome<ImportEnd> {
     let (input, mut chunks) = (session.input(), dump.chunks());
     let sent = async {
         while let Some(chunk) = chunks.try_next().await? {
@@ -108,7 +108,7 @@ fn open(kind: AddonKind, path: &Path) -> Outcome<Dump> {
 async fn back_up(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Outcome<String> {
     cli.say(&format!("Backing up {name} before it is replaced"));
     let hint = "nothing was imported; fix the backup, or pass --no-backup to replace the data without one";
-    let ended = async { app.until_dumped(kind, name, &app.back_up_of(kind, name).await?, BACKUP_TIMEOUT).await };
+    let ended = async { app.until_dumped(kind, name, &app.back_up(kind, name).await?, BACKUP_TIMEOUT).await };
     let backup = ended.await.map_err(|failure| failure.hint(hint))?;
     if backup.phase != "Proved" {
         let why = backup.message.unwrap_or_default();
@@ -122,7 +122,7 @@ async fn back_up(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Outco
 
 /// Returns its request. The import is committed by now, so nothing here may fail it.
 async fn ask_for_backup(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Option<String> {
-    let (verb, request) = (kind.verb(), app.back_up_of(kind, name).await.ok());
+    let (verb, request) = (kind.verb(), app.back_up(kind, name).await.ok());
     cli.say(&match request {
         Some(_) => {
             format!("A backup of the imported data has been requested. See `bko-install app {verb} backups {name}`")

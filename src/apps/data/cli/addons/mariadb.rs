@@ -11,11 +11,11 @@ use super::postgres::{back_up, backups, run_restore};
 use super::switch::SwitchArgs;
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, export};
 use crate::cli::session::Cli;
+use crate::data::api::sockets::DumpFormat;
 use crate::data::cli::download;
 use crate::data::ops::addons::backups::Restore;
 use crate::data::ops::addons::spec::Wanted;
 use crate::ops::{Outcome, usage};
-use crate::processes::wire::DumpFormat;
 
 #[derive(Subcommand)]
 pub(crate) enum MariaDbVerb {

@@ -13,10 +13,10 @@ use super::switch::{self, SwitchArgs};
 use super::upgrade::{self, UpgradeArgs};
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown};
 use crate::cli::session::Cli;
+use crate::data::api::addons::{BackupRequest, LIST_DATABASE_BACKUPS};
 use crate::data::cli::data::show_finished;
 use crate::data::ops::addons::backups::{Restore, with_extensions};
 use crate::data::ops::addons::spec::Wanted;
-use crate::data::wire::BackupRequest;
 use crate::deploy::cli::file;
 use crate::ops::{Outcome, usage};
 
@@ -217,7 +217,7 @@ async fn info(cli: &Cli, name: &str) -> Outcome {
     let app = cli.open().await?;
     let mut database = app.addon(Postgres, name).await?;
     let is_streaming = database.status_as::<PostgresStatus>().log.is_some_and(|log| log.streaming_since.is_some());
-    if is_streaming && app.backups(name).await.is_ok() {
+    if is_streaming && app.call(LIST_DATABASE_BACKUPS, &[Postgres.name(), name]).send().await.is_ok() {
         database = app.addon(Postgres, name).await?;
     }
     cli.print(&database, &shown::one(&database))
@@ -245,13 +245,13 @@ pub(super) async fn run_restore(
     if flags.switch && restore.name != name {
         switch::restore(cli, app, (kind, name), restore, flags.allow_earlier, wait.timeout).await
     } else {
-        wait.show_ready(cli, app, app.restore_of(kind, name, restore).await?).await
+        wait.show_ready(cli, app, app.restore(kind, name, restore).await?).await
     }
 }
 
 pub(super) async fn backups(cli: &Cli, kind: AddonKind, name: &str) -> Outcome {
     let app = cli.open().await?;
-    let all = app.backups_of(kind, name).await?;
+    let all = app.call(LIST_DATABASE_BACKUPS, &[kind.name(), name]).send().await?;
     // A deleted database has backups and no status.
     if let Ok(database) = app.addon(kind, name).await {
         shown::schedule(&database).iter().for_each(|schedule| cli.say(&format!("Note: {schedule}")));
@@ -262,7 +262,7 @@ pub(super) async fn backups(cli: &Cli, kind: AddonKind, name: &str) -> Outcome {
 
 pub(super) async fn back_up(cli: &Cli, kind: AddonKind, name: &str, wait: &WaitArgs) -> Outcome {
     let app = &cli.open().await?;
-    let request = app.back_up_of(kind, name).await?;
+    let request = app.back_up(kind, name).await?;
     if wait.no_wait {
         return cli.print(
             &BackupRequest { request },

@@ -16,6 +16,7 @@ use crate::deploy::ops::deploy::Deploy;
 use crate::deploy::ops::order::Order;
 use crate::ops::{Outcome, instant, refused};
 use crate::processes::cli::terminal;
+use crate::projects::api::projects::LIST_RELEASES;
 
 /// The flags of a restore that move the app.
 #[derive(Args)]
@@ -39,7 +40,7 @@ pub(super) async fn restore(
 ) -> Outcome {
     let (start, name) = (instant(), restore.name.clone());
     refuse_what_cannot_move(app, kind, old, &name).await?;
-    app.restore_of(kind, old, restore).await?;
+    app.restore(kind, old, restore).await?;
     let rest = format!("once {name} is ready, `bko-install app attach {name} --replace {old}` switches the app to it");
     cli.say(&format!("The app stays on {old} while {name} is restored. If this command is stopped: {rest}"));
     let stays = |failure: Failure| {
@@ -71,7 +72,7 @@ async fn refuse_what_cannot_move(app: &Backend, kind: AddonKind, old: &str, new:
         let why = format!("{kind} {old} is not attached to {}, so nothing was restored", app.name());
         return Err(refused(why).hint(hint));
     }
-    let (info, releases) = tokio::try_join!(app.info(), app.releases())?;
+    let (info, releases) = tokio::try_join!(app.info(), app.call(LIST_RELEASES, &[]).send())?;
     switches::refuse_failed_code(info.live.as_ref(), releases.first())
 }
 

@@ -6,7 +6,8 @@ use clap::Args;
 use super::WaitArgs;
 use crate::api::Backend;
 use crate::cli::session::Cli;
-use crate::data::ops::addons::upgrade::{DatabaseUpgrade, UpgradeRequest};
+use crate::data::api::addons::UPGRADE_DATABASE;
+use crate::data::ops::addons::upgrade::DatabaseUpgrade;
 use crate::ops::{Outcome, refused, usage};
 use crate::processes::cli::terminal;
 
@@ -48,7 +49,7 @@ pub(super) async fn run(cli: &Cli, args: UpgradeArgs) -> Outcome {
         return Err(refused(why).hint(format!("to revert to that data anyway, pass --confirm {name}")));
     }
     let wanted = DatabaseUpgrade { version: version.map(|major| major.to_string()), revert, delete_kept, cancel };
-    let asked: UpgradeRequest = app.call("upgradeDatabase", &[Postgres.name(), &name])?.json(&wanted).send().await?;
+    let asked = app.call(UPGRADE_DATABASE, &[Postgres.name(), &name]).json(&wanted).send().await?;
     let Some(request) = &asked.request else {
         // The description names the way back from the last upgrade.
         let database = app.addon(Postgres, &name).await?;

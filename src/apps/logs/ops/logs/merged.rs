@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
-use std::sync::Arc;
 
 use bko_apps_core::log_lines::{self, addons};
 use bko_apps_core::validate::WEB;
@@ -28,7 +27,7 @@ const AT_ONCE: usize = 8;
 
 /// A line of an instance.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// When it was printed, in RFC 3339.
     #[serde(rename = "t")]
     #[schemars(with = "String")]
@@ -50,23 +49,35 @@ impl Entry {
     }
 }
 
-/// Which lines are wanted.
-#[derive(Debug, Default)]
-pub struct Query {
-    /// Only those of this process type or add-on.
+/// Which lines of instances are wanted.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct LogsQuery {
+    /// Only those of this process type.
     pub process: Option<String>,
     /// Also those to come, from new instances too.
+    #[serde(default)]
     pub follow: bool,
-    /// Begin with so many of each instance.
+    /// Begin with so many of each instance. Default: 200, unless `total` or `since` is given.
     pub tail: Option<u32>,
     /// Begin with so many of all instances together.
     pub total: Option<u32>,
-    /// Only those after this time.
+    /// Only those after this time, such as the `t` of a line.
+    #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub since: Option<Timestamp>,
-    /// The bytes that the lines to begin with may take. They are held, to be sorted.
-    pub room: Option<usize>,
-    /// Followers of one app that share it ask the API server as often as one.
-    pub listing: Arc<Listing>,
+    /// Also the lines about the stream itself.
+    #[serde(default)]
+    pub events: bool,
+    /// There is only one.
+    pub format: Option<LogFormat>,
+}
+
+/// The format of a log.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LogFormat {
+    /// A line of JSON for each line.
+    Json,
 }
 
 /// How far the log of one pod has been read. The API repeats lines: it begins at whole seconds, and gives the
@@ -112,9 +123,14 @@ impl Cursor {
 }
 
 /// The logs of the app's instances.
+///
+/// The first lines are buffered to be sorted, in at most `max_bytes`. Followers of one app that share `listing` ask the
+/// API server as often as one.
 pub(crate) async fn of_instances<F: Future<Output = Outcome>>(
     ctx: &Context,
-    query: &Query,
+    query: &LogsQuery,
+    max_bytes: usize,
+    listing: &Listing,
     emit: impl Fn(Entry) -> F,
 ) -> Outcome {
     let asleep = instances::asleep(&ctx.app().await?).filter(|_| query.process.as_deref().is_none_or(|it| it == WEB));
@@ -136,21 +152,22 @@ pub(crate) async fn of_instances<F: Future<Output = Outcome>>(
     // Who follows on gets every line, however many have come meanwhile. So they are not held.
     if query.follow && query.since.is_some() && query.tail.or(query.total).is_none() {
         let cursors = vec![Cursor::after(query.since); pods.len()];
-        return follow(ctx, query, pods, cursors, &emit).await;
+        return follow(ctx, query, listing, pods, cursors, &emit).await;
     }
-    let room = query.room.unwrap_or(usize::MAX) / pods.len().max(1);
+    let room = max_bytes / pods.len().max(1);
     let reads = Vec::from_iter(pods.iter().map(|(name, pod)| history(ctx, name, pod, query, room)));
     let (cursors, logs): (Vec<_>, Vec<_>) = futures::stream::iter(reads).buffered(AT_ONCE).unzip().await;
     for (at, line) in merge(logs, query.total) {
         emit(Entry::new(&pods[at].0, &pods[at].1, line)).await?;
     }
-    if query.follow { follow(ctx, query, pods, cursors, &emit).await } else { Ok(()) }
+    if query.follow { follow(ctx, query, listing, pods, cursors, &emit).await } else { Ok(()) }
 }
 
 /// Follows each instance from a time of its own, which `after` gives by the name of its pod.
 pub(super) async fn resume<F: Future<Output = Outcome>>(
     ctx: &Context,
-    query: &Query,
+    query: &LogsQuery,
+    listing: &Listing,
     after: impl Fn(&str) -> Option<Timestamp>,
     emit: impl Fn(Entry) -> F,
 ) -> Outcome {
@@ -158,7 +175,7 @@ pub(super) async fn resume<F: Future<Output = Outcome>>(
     let mask = Mask::of(ctx, &pods).await?;
     let emit = |entry| emit(mask.apply(entry));
     let cursors = Vec::from_iter(pods.iter().map(|(_, pod)| Cursor::after(after(&pod.name_any()))));
-    follow(ctx, query, pods, cursors, &emit).await
+    follow(ctx, query, listing, pods, cursors, &emit).await
 }
 
 /// The lines of all logs by time, each with the index of its log.
@@ -171,7 +188,7 @@ fn merge(logs: Vec<Vec<Line>>, most: Option<u32>) -> Vec<(usize, Line)> {
 }
 
 /// What an instance has printed so far. The words of a crash are in the container before the present one.
-async fn history(ctx: &Context, name: &str, pod: &Pod, query: &Query, room: usize) -> (Cursor, Vec<Line>) {
+async fn history(ctx: &Context, name: &str, pod: &Pod, query: &LogsQuery, room: usize) -> (Cursor, Vec<Line>) {
     let most = query.tail.or(query.total);
     let (mut cursor, mut kept) = (Cursor::after(query.since), History::new(most, room));
     // At least one, which tells where following goes on.
@@ -206,7 +223,8 @@ async fn history(ctx: &Context, name: &str, pod: &Pod, query: &Query, room: usiz
 /// Goes on from the cursors of these pods, and with all that come.
 async fn follow<F: Future<Output = Outcome>>(
     ctx: &Context,
-    query: &Query,
+    query: &LogsQuery,
+    listing: &Listing,
     mut pods: Vec<(String, Pod)>,
     mut cursors: Vec<Cursor>,
     emit: &impl Fn(Entry) -> F,
@@ -233,7 +251,7 @@ async fn follow<F: Future<Output = Outcome>>(
             tokio::time::sleep(4 * POLL_INTERVAL).await;
             match &addon {
                 Some(name) => sources::servers(ctx, name).await,
-                None => query.listing.after(last, ctx, query.process.as_deref()).await,
+                None => listing.after(last, ctx, query.process.as_deref()).await,
             }
         });
         pods = loop {

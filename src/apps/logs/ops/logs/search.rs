@@ -9,7 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
 use super::listing::Listing;
-use super::merged::{Entry, Query, of_instances, resume};
+use super::merged::{Entry, LogsQuery, of_instances, resume};
 use crate::logs::colour;
 use crate::ops::context::{Context, Outcome, usage};
 
@@ -63,11 +63,11 @@ impl Search {
         emit: impl Fn(Entry, Option<String>) -> F,
     ) -> Outcome {
         let tail = Some(if self.words.is_empty() { SHOWN } else { SEARCHED });
-        let query = Query { process: self.process.clone(), tail, room: Some(ROOM), listing, ..Query::default() };
+        let query = LogsQuery { process: self.process.clone(), tail, ..LogsQuery::default() };
         let start = match &self.after {
             Some(position) => position.clone(),
             None => {
-                let (position, mut lines) = self.so_far(ctx, &query).await?;
+                let (position, mut lines) = self.so_far(ctx, &query, &listing).await?;
                 while let Some(entry) = lines.pop_front() {
                     emit(entry, lines.is_empty().then(|| position.id())).await?;
                 }
@@ -84,10 +84,15 @@ impl Search {
             let sent = id.map(|id| emit(entry, Some(id)));
             async move { if let Some(sent) = sent { sent.await } else { Ok(()) } }
         };
-        resume(ctx, &query, |pod| start.of(pod), take).await
+        resume(ctx, &query, &listing, |pod| start.of(pod), take).await
     }
 
-    async fn so_far(&self, ctx: &Context, query: &Query) -> Outcome<(Position, VecDeque<Entry>)> {
+    async fn so_far(
+        &self,
+        ctx: &Context,
+        query: &LogsQuery,
+        listing: &Listing,
+    ) -> Outcome<(Position, VecDeque<Entry>)> {
         let found = Mutex::new((Position::default(), VecDeque::new()));
         let take = |entry: Entry| {
             let (position, lines) = &mut *lock(&found);
@@ -96,7 +101,7 @@ impl Search {
             lines.drain(..lines.len().saturating_sub(SHOWN as usize));
             std::future::ready(Ok(()))
         };
-        of_instances(ctx, query, take).await?;
+        of_instances(ctx, query, ROOM, listing, take).await?;
         Ok(std::mem::take(&mut *lock(&found)))
     }
 }

@@ -7,7 +7,7 @@ use bko_apps_core::settings_file::source::join;
 use bko_base::printable::{self, printable};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use crate::deploy::wire::changes::check_text;
+use crate::deploy::api::bodies::check_text;
 use crate::ops::{Outcome, usage};
 use crate::repositories::ops::push::Push;
 

@@ -10,11 +10,11 @@ const LONGEST_TEXT: usize = 4096;
 const MOST_INSTANCES: i32 = 1000;
 
 /// What an app asks of one process type. What is absent has its default.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProcessSettings {
     /// Such as `web`.
-    name: String,
+    pub(crate) name: String,
     /// A shell's line that replaces that of the Procfile or the image.
     command: Option<String>,
     /// A size of the catalog.
@@ -36,7 +36,7 @@ pub(crate) struct ProcessSettings {
     /// How an instance shows that it is well.
     health_check: HealthSettings,
     /// Instances by CPU load.
-    autoscale: Option<Autoscale>,
+    pub(crate) autoscale: Option<Autoscale>,
     /// When it sleeps.
     sleep: Option<Sleep>,
     /// What it mounts.
@@ -118,7 +118,7 @@ pub(crate) struct ProcessChange {
 }
 
 impl ProcessSettings {
-    pub(super) fn of(name: &str, process: &Process) -> Self {
+    pub(crate) fn of(name: &str, process: &Process) -> Self {
         let Process { size, resources, port, schedule, health_check, autoscale, sleep, volumes, .. } = process.clone();
         let HealthCheck { path, host, tcp, command, disabled, interval, timeout, grace_period, shutdown_delay } =
             health_check.unwrap_or_default();

@@ -1,21 +1,25 @@
-//! Waits for add-ons, backups and hosts by asking again and again, so that no call is open for minutes. Shell.
+//! The calls about add-ons and volumes that several verbs share. A wait polls, so that no call is open for minutes. Shell.
 
 use std::time::Duration;
 
 use bko_api::Reason;
 use bko_api_client::{is_temporary, reason};
-use bko_apps_core::api::{DatabaseBackup, DomainStatus};
+use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::postgres::upgrade::{self, Stage};
 use bko_base::error::not_ready;
 
-use super::Backend;
+use crate::api::Backend;
+use crate::data::api::addons::{
+    BACK_UP_DATABASE, BackupRequest, CREATE_RESOURCE, GET_RESOURCE, LIST_RESOURCES, NewResource, RESTORE_DATABASE,
+};
+use crate::data::ops::addons::backups::Restore;
+use crate::data::ops::addons::spec::Wanted;
 use crate::data::ops::addons::{self, Resource};
 use crate::data::ops::data::{self, Data};
-use crate::data::wire::BackupRequest;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
-use crate::routing::ops::domains::{self, is_refused, is_secure, trouble};
+use crate::data::api::data::{BACK_UP_DATA, GET_DATA};
 
 /// What one look at an add-on has shown.
 enum Look<T> {
@@ -26,45 +30,30 @@ enum Look<T> {
 }
 
 impl Backend {
-    /// Waits until the edge serves each of these hosts with a certificate. One that it refuses is taken out again.
-    pub(crate) async fn until_secure(&self, hosts: &[String], limit: Duration) -> Outcome<Vec<DomainStatus>> {
-        let (start, mut told) = (instant(), String::new());
-        loop {
-            // Minutes may pass, so a server that is away for a moment ends nothing.
-            let awaited = match self.domains().await {
-                Ok(mut all) => {
-                    all.retain(|one| hosts.contains(&one.host));
-                    if let Some(gone) = hosts.iter().find(|host| all.iter().all(|one| one.host != **host)) {
-                        return Err(failed(format!("{gone} was removed in the meantime")));
-                    }
-                    if let Some(first) = all.iter().find(|one| is_refused(one)) {
-                        let going =
-                            Vec::from_iter(all.iter().filter(|one| is_refused(one)).map(|one| one.host.clone()));
-                        self.remove_domains(&going, false).await?;
-                        return Err(domains::refusal(first));
-                    }
-                    let Some(open) = all.iter().find(|one| !is_secure(one)) else { return Ok(all) };
-                    let said = |one: &DomainStatus| format!("{}: {}", one.host, trouble(one).unwrap_or_default());
-                    // No waiting mends that.
-                    let is_hopeless =
-                        |one: &&DomainStatus| !is_secure(one) && one.reason.as_deref() == Some("NotConfigured");
-                    if let Some(hopeless) = all.iter().find(is_hopeless) {
-                        return Err(not_ready(said(hopeless)));
-                    }
-                    said(open)
-                }
-                Err(failure) => failure.error.map(|error| error.to_string()).unwrap_or_default(),
-            };
-            if start.elapsed() > limit {
-                let why = format!("still not served with a certificate after {} s: {awaited}", limit.as_secs());
-                return Err(not_ready(why).hint("the controller keeps trying; see `bko-install app domains list`"));
-            }
-            if awaited != told {
-                self.emit(Event::Step(format!("Waiting for {awaited}")));
-                told = awaited;
-            }
-            tokio::time::sleep(4 * POLL_INTERVAL).await;
-        }
+    /// Lists the app's add-ons.
+    pub(crate) async fn addons(&self) -> Outcome<Vec<Resource>> {
+        self.call(LIST_RESOURCES, &[]).send().await
+    }
+
+    /// Returns one add-on.
+    pub(crate) async fn addon(&self, kind: AddonKind, name: &str) -> Outcome<Resource> {
+        self.call(GET_RESOURCE, &[kind.name(), name]).send().await
+    }
+
+    /// Creates an add-on, and does not wait for it.
+    pub async fn create_addon(&self, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
+        let body = NewResource { kind, name: name.into(), spec: wanted.spec, url: wanted.url };
+        self.reported(self.call(CREATE_RESOURCE, &[]).json(&body)).await
+    }
+
+    /// Requests a backup of a database, and returns the request's name.
+    pub async fn back_up(&self, kind: AddonKind, name: &str) -> Outcome<String> {
+        Ok(self.call(BACK_UP_DATABASE, &[kind.name(), name]).send().await?.request)
+    }
+
+    /// Creates a new database from a backup, and does not wait for it.
+    pub async fn restore(&self, kind: AddonKind, from: &str, restore: Restore) -> Outcome<Resource> {
+        self.call(RESTORE_DATABASE, &[kind.name(), from]).json(&restore).send().await
     }
 
     /// Waits until an add-on is ready. It fails as soon as the add-on does.
@@ -115,13 +104,8 @@ impl Backend {
         self.watch(kind, name, limit, look).await
     }
 
-    /// Waits until the backup of this request has ended, well or not.
-    pub async fn until_backed_up(&self, name: &str, request: &str, limit: Duration) -> Outcome<DatabaseBackup> {
-        self.until_dumped(Postgres, name, request, limit).await
-    }
-
     /// Waits until the requested backup of a Postgres or a MariaDB has succeeded or failed.
-    pub(crate) async fn until_dumped(
+    pub async fn until_dumped(
         &self,
         kind: AddonKind,
         name: &str,
@@ -142,7 +126,7 @@ impl Backend {
         self.watch(kind, name, limit, look).await
     }
 
-    /// The same for a volume, a bucket or a key-value store.
+    /// Waits until the requested backup of a volume, a bucket or a key-value store has succeeded or failed.
     pub(crate) async fn until_data_is_backed_up(
         &self,
         (kind, name): (DataKind, &str),
@@ -161,12 +145,12 @@ impl Backend {
                 None => Ok(running.map_or(Look::Waiting("the backup has not started yet".into()), Look::Working)),
             }
         };
-        self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
+        self.watch_by((kind, name, "backups"), limit, || self.call(GET_DATA, &[kind.name(), name]).send(), look).await
     }
 
     /// Backs up a volume, and waits until that backup has succeeded or failed.
     pub async fn back_up_volume(&self, name: &str, limit: Duration) -> Outcome<DatabaseBackup> {
-        let BackupRequest { request } = self.call("backUpData", &[DataKind::Volume.name(), name])?.send().await?;
+        let BackupRequest { request } = self.call(BACK_UP_DATA, &[DataKind::Volume.name(), name]).send().await?;
         self.until_data_is_backed_up((DataKind::Volume, name), &request, limit).await
     }
 
@@ -187,7 +171,7 @@ impl Backend {
                 _ => Ok(Look::Waiting("the restore has not started yet".into())),
             }
         };
-        self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await
+        self.watch_by((kind, name, "backups"), limit, || self.call(GET_DATA, &[kind.name(), name]).send(), look).await
     }
 
     async fn watch<T>(

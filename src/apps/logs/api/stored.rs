@@ -1,8 +1,11 @@
 //! Searches of the log store, which the forwarder answers through the API server's proxy. Shell.
 
+use axum::response::Response;
+use bko_api::need::VIEWER;
+use bko_api::{Call, Lines, Operation};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::project::{FORWARDER, PUSH_SECRET};
-use bko_apps_drains::store::wire::{Found, PROXY, SERVICE, Search, TOKEN_HEADER};
+use bko_apps_drains::store::wire::{Found, PROXY, SERVICE, Search, StoredLine, TOKEN_HEADER};
 use bko_base::printable;
 use bko_base::value::syntax;
 use http::{HeaderValue, StatusCode};
@@ -10,10 +13,78 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use k8s_openapi::jiff::Timestamp;
 use kube::client::Body;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
+use crate::api::feed::{Feed, KEEP_ALIVE, feeding};
+use crate::api::stream::{Item, Line};
+use crate::ops::Event;
 use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, timestamp, usage};
 
-/// Reads a bound of a time range: a duration before now, or a time with its zone. `name` is the flag or parameter.
+/// Lines of a search of the log store, for a caller that does not say.
+const STORED_LINES: u32 = 500;
+
+/// Which lines of the log store are wanted.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredLogSearch {
+    /// Only those of a process type or add-on, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
+    pub of: Option<String>,
+    /// Only those with all of these words, in any case.
+    pub q: Option<String>,
+    /// Only those that contain this literal text, in any case. With `q`, it may have 256 characters.
+    pub text: Option<String>,
+    /// Only those from this time on: a duration before now such as `2h`, or a time in RFC 3339.
+    pub since: Option<String>,
+    /// Only those up to this time, in the same forms.
+    pub until: Option<String>,
+    /// How many of the newest matching lines are returned, from 1 to 5000. Default: 500.
+    pub limit: Option<u32>,
+}
+
+pub(crate) const SEARCH_STORED_LOGS: Operation<StoredLogSearch, (), Lines<Item>> =
+    Operation::get("/api/projects/{project}/logs/stored", "searchStoredLogs", VIEWER)
+        .summary("Searches the log store.");
+
+pub(super) async fn search(call: Call, query: StoredLogSearch) -> Outcome<Response> {
+    let search = stored_search(query)?;
+    let feed = Feed::of(&call, true);
+    let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
+    let found = find(&ctx, &search).await?;
+    let work = async move {
+        let warnings = warnings(&found);
+        for StoredLine { time, instance, pod, text } in found.lines {
+            let line = Line { id: None, time: Some(time), instance: Some(instance), pod: Some(pod), text };
+            sink.send(Item::Line(line)).await?;
+        }
+        for warning in warnings {
+            sink.send(Item::Event(Event::Warning(warning))).await?;
+        }
+        Ok(())
+    };
+    feed.answer(work, KEEP_ALIVE).await
+}
+
+/// An empty parameter counts as absent, since a form sends its empty fields too.
+fn stored_search(query: StoredLogSearch) -> Outcome<Search> {
+    let given = |value: Option<String>| value.filter(|value| !value.is_empty());
+    let time = |name, text| given(text).map(|text| parse_time(name, &text)).transpose();
+    let of = given(query.of);
+    let mut names = of.iter().flat_map(|of| of.splitn(2, '/')).map(str::to_owned);
+    let words = query.q.iter().flat_map(|words| words.split_whitespace()).map(str::to_owned);
+    let search = Search {
+        process: names.next(),
+        pod: names.next(),
+        texts: words.chain(given(query.text)).collect(),
+        since: time("since", query.since)?,
+        until: time("until", query.until)?,
+        limit: query.limit.unwrap_or(STORED_LINES),
+    };
+    search.validate().map_err(usage)?;
+    Ok(search)
+}
+
+/// Reads a bound of a time range: a duration before now, or a time with its zone. `name` is the parameter.
 pub(crate) fn parse_time(name: &str, text: &str) -> Outcome<Timestamp> {
     time_before(text.trim(), timestamp()).ok_or_else(|| {
         usage(format!("{name} \"{}\" is not a valid time", printable::line(text, 60))).hint(
@@ -29,7 +100,7 @@ fn time_before(text: &str, now: Timestamp) -> Option<Timestamp> {
 }
 
 /// The app's stored lines that match a search.
-pub(crate) async fn find(ctx: &Context, search: &Search) -> Outcome<Found> {
+async fn find(ctx: &Context, search: &Search) -> Outcome<Found> {
     let secret = ctx.get::<Secret>(PUSH_SECRET).await?;
     let token = secret.and_then(|secret| secret.data?.remove("token")).unwrap_or_default();
     let mut token = HeaderValue::from_bytes(token.0.trim_ascii())?;
@@ -49,7 +120,7 @@ pub(crate) async fn find(ctx: &Context, search: &Search) -> Outcome<Found> {
 }
 
 /// What the reader must know about lines that a result lacks.
-pub(crate) fn warnings(found: &Found) -> Vec<String> {
+fn warnings(found: &Found) -> Vec<String> {
     let older = found.lines.first().filter(|_| found.has_more).map(|first| {
         let (count, time) = (found.lines.len(), first.time);
         format!("only the newest {count} matching lines are shown; for older ones, search again until {time}")

@@ -1,61 +1,26 @@
-//! Following a request, and logs. They go on at another console, and repeat no line. Shell.
+//! Reads logs from the API. A stream that is cut continues at another replica, and repeats no line. Shell.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::Backend;
-use super::follower::Follower;
-use crate::deploy::ops::follow::Report;
-use crate::deploy::ops::order::Submitted;
-use crate::logs::ops::logs::{Entry, Query};
-use crate::logs::wire::{BuildLogQuery, Item, Line, LogsQuery, StoredLogSearch};
-use crate::ops::{Event, Outcome, failed};
+use crate::api::stream::Item;
+use crate::api::{Backend, Follower};
+use crate::logs::api::streams::{BuildLogQuery, GET_BUILD_LOG, GET_LOGS};
+use crate::logs::ops::logs::{Entry, LogsQuery};
+use crate::ops::{Event, Outcome};
 
 /// As a `tail`: more than a console holds.
 const ALL: u32 = 1_000_000;
 
 impl Backend {
-    /// Reports the progress of a request until it has ended. `advice` is kept at what somebody who stops following can do next.
-    pub async fn follow(&self, submitted: &Submitted, advice: &mut String) -> Outcome<Report> {
-        *advice = format!("check the progress with `bko-install app info -a {}`", self.name());
-        let mut follower = Follower::new(self, true);
-        while let Some(item) = follower.next(|| self.call("followRequest", &[&submitted.handle])).await? {
-            match item {
-                Item::Advice(now) => *advice = now,
-                Item::Report(report) => return Ok(*report),
-                _ => {}
-            }
-        }
-        Err(failed("cannot read the result of the request").hint(advice.clone()))
-    }
-
     /// The logs of its instances.
-    pub async fn logs(&self, query: &Query, emit: impl Fn(Entry) -> Outcome) -> Outcome {
+    pub(crate) async fn logs(&self, query: &LogsQuery, emit: impl Fn(Entry) -> Outcome) -> Outcome {
         let (mut follower, mut position) = (Follower::new(self, false), Position::default());
-        while let Some(item) = follower.next(|| Ok(self.call("getLogs", &[])?.query(&position.rest(query)))).await? {
+        while let Some(item) = follower.next(|| self.call(GET_LOGS, &[]).query(&position.rest(query))).await? {
             match item {
                 Item::Began(time) => position.begin(time),
                 Item::Entry(entry) if position.is_new(&entry.pod, entry.time) => emit(entry)?,
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// The lines of the log store that match a search, oldest first.
-    pub(crate) async fn stored_logs(&self, search: &StoredLogSearch, emit: impl Fn(Entry) -> Outcome) -> Outcome {
-        let mut follower = Follower::new(self, false);
-        // An answer that was cut off is requested again, and repeats the lines up to `shown`.
-        let (mut latest, mut shown) = (None, None);
-        while let Some(item) = follower.next(|| Ok(self.call("searchStoredLogs", &[])?.query(search))).await? {
-            match item {
-                Item::Began(_) => shown = latest,
-                Item::Line(Line { time: Some(time), instance, pod, text, .. }) if Some(time) > shown => {
-                    latest = Some(time);
-                    let (instance, pod) = (instance.unwrap_or_default(), pod.unwrap_or_default());
-                    emit(Entry { time, instance, pod, message: text })?;
-                }
                 _ => {}
             }
         }
@@ -72,7 +37,7 @@ impl Backend {
     ) -> Outcome {
         let (mut follower, number) = (Follower::new(self, false), number.to_string());
         let (mut query, mut shown, mut come) = (BuildLogQuery { follow, tail, events: true }, 0_u64, 0);
-        while let Some(item) = follower.next(|| Ok(self.call("getBuildLog", &[&number])?.query(&query))).await? {
+        while let Some(item) = follower.next(|| self.call(GET_BUILD_LOG, &[&number]).query(&query)).await? {
             match item {
                 // Lines have no time here, so only a log from its start can be counted.
                 Item::Began(_) if tail.is_some() && shown > 0 => {
@@ -119,7 +84,7 @@ impl Position {
     }
 
     /// What to ask for: all after the pod that is furthest behind.
-    fn rest(&self, query: &Query) -> LogsQuery {
+    fn rest(&self, query: &LogsQuery) -> LogsQuery {
         let has_no_history = query.tail.or(query.total) == Some(0);
         let latest = self.pods.values().map(|(latest, _)| *latest);
         // A pod that has been silent may have begun to print at any time since the first answer.
@@ -128,8 +93,7 @@ impl Position {
             Some(_) => (None, None),
             None => (query.tail.or(query.total.is_none().then_some(ALL)), query.total),
         };
-        let (process, since) = (query.process.clone(), resumed.or(query.since));
-        LogsQuery { process, follow: query.follow, tail, total, since, events: true, format: None }
+        LogsQuery { tail, total, since: resumed.or(query.since), events: true, ..query.clone() }
     }
 }
 
@@ -140,7 +104,7 @@ mod tests {
     #[test]
     fn a_log_goes_on_behind_its_slowest_pod_and_repeats_nothing() {
         let at = |second| Timestamp::from_second(second).unwrap();
-        let (mut position, query) = (Position::default(), Query { tail: Some(5), ..Query::default() });
+        let (mut position, query) = (Position::default(), LogsQuery { tail: Some(5), ..LogsQuery::default() });
         let asked = |position: &Position| (position.rest(&query).tail, position.rest(&query).since);
         position.begin(at(4));
         assert_eq!(asked(&position), (Some(5), None));

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use bko_api::need::ANYBODY;
 use bko_api::{Lines, Operation};
 use bko_api_client::{Client, is_temporary};
+use bko_api_core::version::Version;
 use futures::StreamExt as _;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::{Value, json};
@@ -80,7 +81,7 @@ async fn serve(
 
 fn reply(status: u16, kind: &str, body: &str) -> String {
     let head = format!("content-type: {kind}\r\ncontent-length: {}\r\nconnection: close", body.len());
-    format!("HTTP/1.1 {status} X\r\nlocation: /elsewhere\r\n{head}\r\n\r\n{body}")
+    format!("HTTP/1.1 {status} X\r\nlocation: /elsewhere\r\nbko-version: {}\r\n{head}\r\n\r\n{body}", Version::own())
 }
 
 fn ok(body: &Value) -> String {
@@ -237,6 +238,25 @@ async fn an_answer_of_somebody_else_is_explained_and_no_redirect_is_followed() {
         home.expect("whoami", &variables, 1, words).await;
     }
     assert_eq!(mock.take().len(), 3);
+}
+
+#[tokio::test]
+async fn a_console_of_another_version_is_named_with_the_fix() {
+    let mock = Mock::start(|_, before| {
+        let (own, other) = (format!("bko-version: {}", Version::own()), ["0.1", "0.1", "99.0"][before]);
+        problem(404, "NotFound", "there is no such path").replace(&own, &format!("bko-version: {other}"))
+    });
+    let (mock, home) = (mock.await, Home::new());
+    let variables = [("SHPYRD_URL", &*mock.url), ("SHPYRD_TOKEN", TOKEN)];
+    for words in [
+        "is too new for this console, which runs 0.1",
+        "use bko-install 0.1, or upgrade the cluster with `bko-install cluster init`",
+        "is too old for this console, which runs 99.0",
+    ] {
+        home.expect("whoami", &variables, 5, words).await;
+    }
+    let agent = format!("user-agent: bko-install/{}\r\n", bko_base::VERSION);
+    assert_eq!(mock.take().iter().filter(|request| request.contains(&agent)).count(), 3);
 }
 
 #[tokio::test]

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bko_api::Operation;
 use bko_api_core::problem::{Problem, Reason};
+use bko_api_core::version::{self, Version};
 use bko_engine::cli::exit::Failure;
 use bko_runtime::http_client::{self, Proxy, USER_AGENT, read_bounded, tls};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use reqwest::header::{self, CONTENT_TYPE};
-use reqwest::{Method, RequestBuilder, Response, StatusCode, Version};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 
@@ -101,7 +102,11 @@ impl Client {
         }
         let body = read_bounded(&mut response, LONGEST_PROBLEM).await.unwrap_or_default();
         let problem = bko_base::json::from_slice(&body).ok().filter(|_| status.as_u16() >= 400);
-        Err(problem.map_or_else(|| foreign(&self.address, status, &kind), |problem| self.refusal(problem)))
+        let problem = problem.ok_or_else(|| foreign(&self.address, status, &kind))?;
+        // A console that does not check versions itself reports only the path or field that it does not know.
+        let console = response.headers().get(version::HEADER).and_then(|text| Version::parse(text.to_str().ok()?));
+        version::check(Version::own(), console.unwrap_or(Version::WITHOUT_HEADER)).map_err(failure)?;
+        Err(self.refusal(problem))
     }
 
     fn refusal(&self, problem: Problem) -> Failure {
@@ -153,7 +158,7 @@ impl HttpRequest<'_> {
     pub(crate) async fn connect<T>(self) -> Outcome<Session<T>> {
         let client = self.client;
         let request = self.with(|http| {
-            let http = http.version(Version::HTTP_11).header(header::CONNECTION, "upgrade");
+            let http = http.version(reqwest::Version::HTTP_11).header(header::CONNECTION, "upgrade");
             let http = http.header(header::UPGRADE, "websocket").header(header::SEC_WEBSOCKET_VERSION, "13");
             http.header(header::SEC_WEBSOCKET_KEY, generate_key())
         });

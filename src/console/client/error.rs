@@ -33,7 +33,6 @@ pub fn failure(problem: Problem) -> Failure {
         Reason::DatabaseUnavailable => {
             Some("try again later, or have an administrator run `bko-install cluster check`")
         }
-        Reason::MethodNotAllowed => Some("use the same version of bko-install as the console"),
         _ => None,
     };
     let shown = |text: &str| clip(&printable(text), LONGEST_MESSAGE);

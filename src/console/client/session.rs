@@ -120,7 +120,6 @@ async fn relay(connection: reqwest::Upgraded, Link { to, mut from }: Link) {
         WebSocketStream::from_raw_socket(connection, Role::Client, Some(wire::config())).await.split();
     let inward = async {
         while let Ok(Some(Ok(frame))) = tokio::time::timeout(SILENCE, frames.next()).await {
-            // A later console may send more.
             if let Ok(Some(message)) = wire::decode(frame) {
                 drop(to.send(message).await);
             }

@@ -12,7 +12,9 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
+use bko_api::console::LOGOUT;
 use bko_api::{Problem, Reason, refusal};
+use bko_api_core::version::{self, Version};
 use bko_base::network::Networks;
 use bko_runtime::http::Arrival;
 use futures::FutureExt as _;
@@ -43,7 +45,11 @@ pub(crate) fn visitors(dispatcher: &Arc<Dispatcher>, all: Vec<Arc<Served>>, page
         let dispatcher = Arc::clone(dispatcher);
         router = router.route(path, any(move |parameters, request| choose(dispatcher, methods, parameters, request)));
     }
-    router.fallback(async || not_found()).layer(from_fn(oversize::refuse)).layer(from_fn(complete))
+    router
+        .fallback(async || not_found())
+        .layer(from_fn(check_version))
+        .layer(from_fn(oversize::refuse))
+        .layer(from_fn(complete))
 }
 
 /// Gives every request its [`Source`].
@@ -84,12 +90,28 @@ fn wrong_method() -> Response {
     )
 }
 
-/// Commands recognise these words as a sign that the console is older than they are.
 fn not_found() -> Response {
     refusal(&Problem::new(Reason::NotFound, "there is no such path").hint("/api/openapi.json lists all paths"))
 }
 
+/// The version of the command line that calls the API. Other clients have none.
+fn client_version(request: &Request) -> Option<Version> {
+    let agent = request.headers().get(header::USER_AGENT)?.to_str().ok()?;
+    Version::of_user_agent(agent).filter(|_| request.uri().path().starts_with("/api/"))
+}
+
+/// Refuses a command line of another version before anything is changed. Only its sign-out is always accepted.
+async fn check_version(request: Request, next: Next) -> Response {
+    let client = client_version(&request).filter(|_| request.uri().path() != LOGOUT.route.path);
+    if let Some(Err(problem)) = client.map(|client| version::check(client, Version::own())) {
+        bodies::discard(request.into_body());
+        return refusal(&problem);
+    }
+    next.run(request).await
+}
+
 async fn complete(request: Request, next: Next) -> Response {
+    let own_version = client_version(&request).map(|_| [(version::HEADER, Version::own().to_string())]);
     let answered = AssertUnwindSafe(next.run(request)).catch_unwind().await;
     let mut response = answered.unwrap_or_else(|_| refusal(&panicked()));
     let due = match response.status() {
@@ -101,5 +123,5 @@ async fn complete(request: Request, next: Next) -> Response {
     for (name, value) in HEADERS.into_iter().chain(due) {
         response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
-    response
+    (own_version, response).into_response()
 }

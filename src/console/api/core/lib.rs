@@ -13,6 +13,7 @@
 //! | [`audit`] | the audit trail and its chain of hashes |
 //! | [`page`] | a part of a list |
 //! | [`valid`] | what an email address, a name and a password may be |
+//! | [`version`] | whether a command line and a console can work together |
 
 pub mod about;
 pub mod account;
@@ -26,3 +27,4 @@ pub mod rights;
 pub mod tokens;
 pub mod two_factor;
 pub mod valid;
+pub mod version;

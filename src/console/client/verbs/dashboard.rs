@@ -88,8 +88,7 @@ pub(super) async fn reach(url: &str, instance: &str) -> Outcome<Client> {
 }
 
 async fn open(args: &DashboardArgs, global: &Global, console: Client, is_forwarded: bool) -> Outcome {
-    let hint = "try again; if the console is older than this command, upgrade it with `bko-install cluster init`";
-    let link = console.call(CREATE_ADMIN_LINK, &[]).send().await.map_err(|failure| failure.hint(hint))?;
+    let link = console.call(CREATE_ADMIN_LINK, &[]).send().await?;
     let (url, seconds) = (url(console.address(), &link.path)?, link.expires_in_seconds);
     if args.output.output == Output::Json {
         return report::print_json(&json!({"url": url, "expiresInSeconds": seconds, "forwarded": is_forwarded}));

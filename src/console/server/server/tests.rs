@@ -8,6 +8,8 @@ use axum::http::Request;
 use axum::response::Response;
 use bko_api::need::DEVELOPER;
 use bko_api::{Call, Endpoint, LONGEST_BODY, Operation, Outcome, Problem, Reason, Running};
+use bko_api_core::version::Version;
+use bko_runtime::http_client::USER_AGENT;
 use futures::stream;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -101,6 +103,25 @@ async fn every_failure_is_a_problem() {
     assert_eq!(world.ask("PUT /api/shop/count").await.headers()["allow"], "GET, POST");
     let long = world.send("POST /api/teams", TOKEN, vec![b' '; LONGEST_BODY + 1]).await;
     assert_eq!(reason(long).await, Reason::TooLarge);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_line_of_another_version_changes_nothing() {
+    let world = World::new();
+    let post = async |path: &str, agent: &str| {
+        let request = Request::post(path).header("x-shpyrd-token", TOKEN).header("user-agent", agent);
+        world.started.visitors.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap()
+    };
+    for (path, agent) in [("/api/shop/count", "bko-install/0.2.0"), ("/api/later", "bko-install/99.0.0")] {
+        let response = post(path, agent).await;
+        assert_eq!(response.headers()["bko-version"], Version::own().to_string().as_str());
+        assert_eq!(reason(response).await, Reason::Refused, "{agent}");
+    }
+    for (before, agent) in [("0", USER_AGENT), ("1", "curl/8.5.0")] {
+        let response = post("/api/shop/count", agent).await;
+        assert_eq!(response.headers().contains_key("bko-version"), agent == USER_AGENT);
+        assert_eq!(to_bytes(response.into_body(), 1000).await.unwrap(), before, "{agent}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,18 +1,36 @@
 //! The dashboard's pages against the API that they are made of.
 
-use std::collections::BTreeSet;
-
 use bko_install::PARTS;
+use serde_json::{Value, json};
 
+/// Pages are YAML, so the compiler cannot check their calls. The OpenAPI document is made of the declarations.
 #[test]
-fn every_operation_that_a_page_names_exists() {
+fn every_call_of_a_page_fits_its_operation() {
     let document = bko_api_server::document(PARTS);
     let methods = document["paths"].as_object().unwrap().values().flat_map(|path| path.as_object().unwrap().values());
-    let known: BTreeSet<_> = methods.filter_map(|operation| operation["operationId"].as_str()).collect();
-    let named = bko_dashboard::operations(&bko_api_server::sections(PARTS)).unwrap();
-    assert!(!named.is_empty(), "no page names an operation");
-    let unknown = Vec::from_iter(named.iter().filter(|operation| !known.contains(operation.as_str())));
-    assert!(unknown.is_empty(), "{unknown:?}");
+    let operations = Vec::from_iter(methods);
+    let calls = bko_dashboard::calls(&bko_api_server::sections(PARTS)).unwrap();
+    assert!(calls.iter().any(|call| !call.query.is_empty()) && calls.iter().any(|call| !call.body.is_empty()));
+    for call in calls {
+        let found = operations.iter().find(|operation| operation["operationId"] == call.operation);
+        let operation = found.unwrap_or_else(|| panic!("no such operation: {call:?}"));
+        let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
+        for name in parameters.iter().filter(|one| one["in"] == "path").map(|one| &one["name"]) {
+            assert!(call.parameters.iter().any(|given| json!(given) == *name), "the path lacks {name}: {call:?}");
+        }
+        for name in &call.query {
+            let is_declared = parameters.iter().any(|one| one["in"] == "query" && one["name"] == *name);
+            assert!(is_declared, "the query has no {name}: {call:?}");
+        }
+        let reference = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
+        let body = reference.and_then(|reference| document.pointer(&reference[1..])).unwrap_or(&Value::Null);
+        for name in &call.body {
+            assert!(body["properties"].get(name).is_some(), "the body has no {name}: {call:?}");
+        }
+        for name in body["required"].as_array().into_iter().flatten() {
+            assert!(call.body.iter().any(|given| json!(given) == *name), "the body lacks {name}: {call:?}");
+        }
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! All pages, templates and assets. IO: in a debug build, a checkout that `BKO_DASHBOARD_SOURCE` names.
 #![expect(clippy::disallowed_methods, reason = "a developer's files are read as they are now")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -13,7 +13,7 @@ use minijinja::{Environment, UndefinedBehavior};
 use sha2::{Digest as _, Sha256};
 
 use crate::filters;
-use crate::page::{Page, placeholder};
+use crate::page::{Expression, Page, placeholder};
 
 static FRAME: Folder = ("src/console/dashboard/pages", include_dir!("$CARGO_MANIFEST_DIR/pages"));
 static ASSETS: Folder = ("src/console/dashboard/assets", include_dir!("$CARGO_MANIFEST_DIR/assets"));
@@ -78,13 +78,45 @@ fn declared(section: &str, text: &str) -> Result<Vec<Page>, yaml::Error> {
     Ok(pages)
 }
 
-/// The operations that the pages of these sections call.
+/// A call that a page makes, by the names that it uses.
+#[derive(Debug)]
+pub struct PageCall {
+    /// The path of the page.
+    pub page: String,
+    /// The id of the operation.
+    pub operation: String,
+    /// The parameters that the page's path and the call give to the operation's path.
+    pub parameters: Vec<String>,
+    /// The names in the query.
+    pub query: Vec<String>,
+    /// The fields of the body.
+    pub body: Vec<String>,
+}
+
+/// The calls of the pages of these sections, for a test that compares them with the operations.
 ///
 /// # Errors
 /// When a list of pages or a template cannot be read.
-pub fn operations(sections: &[Section]) -> anyhow::Result<BTreeSet<String>> {
-    let pages = Catalogue::load(sections)?.pages;
-    Ok(pages.iter().flat_map(Page::calls).map(|call| call.operation.clone()).collect())
+pub fn calls(sections: &[Section]) -> anyhow::Result<Vec<PageCall>> {
+    let mut all = Vec::new();
+    for page in &Catalogue::load(sections)?.pages {
+        let of_page = Vec::from_iter(page.path.split('/').filter_map(placeholder).map(str::to_owned));
+        all.extend(page.calls().map(|call| PageCall {
+            page: page.path.clone(),
+            operation: call.operation.clone(),
+            parameters: [of_page.clone(), names(&call.path)].concat(),
+            query: names(&call.query),
+            body: names(&call.body),
+        }));
+    }
+    Ok(all)
+}
+
+/// The keys of a map, or the items of a list.
+fn names(expression: &Expression) -> Vec<String> {
+    let keys = expression.as_object().into_iter().flat_map(|fields| fields.keys().map(String::as_str));
+    let items = expression.as_array().into_iter().flatten().filter_map(Expression::as_str);
+    keys.chain(items).map(str::to_owned).collect()
 }
 
 /// The checkout whose files are read for each request, so that an edit needs no compiler.

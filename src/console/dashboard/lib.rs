@@ -30,5 +30,5 @@ mod visit;
 mod wording;
 
 pub use api::{Api, Visitor};
-pub use catalogue::{Section, operations};
+pub use catalogue::{PageCall, Section, calls};
 pub use site::router;

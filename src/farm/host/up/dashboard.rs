@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn every_operation_that_a_page_names_exists() {
-        let mut named = bko_dashboard::operations(&SECTIONS).unwrap();
+        let calls = bko_dashboard::calls(&SECTIONS).unwrap();
+        let mut named = std::collections::BTreeSet::from_iter(calls.into_iter().map(|call| call.operation));
         assert!(!named.is_empty());
         named.retain(|operation| endpoints().iter().all(|endpoint| endpoint.route.id != operation));
         // One host has no apps, and a build's page stands without that read.

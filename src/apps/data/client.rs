@@ -14,12 +14,12 @@ use crate::api::Backend;
 use crate::data::api::addons::{
     BACK_UP_DATABASE, BackupRequest, CREATE_RESOURCE, GET_RESOURCE, LIST_RESOURCES, NewResource, RESTORE_DATABASE,
 };
+use crate::data::api::data::{BACK_UP_DATA, GET_DATA};
 use crate::data::ops::addons::backups::Restore;
 use crate::data::ops::addons::spec::Wanted;
 use crate::data::ops::addons::{self, Resource};
 use crate::data::ops::data::{self, Data};
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
-use crate::data::api::data::{BACK_UP_DATA, GET_DATA};
 
 /// What one look at an add-on has shown.
 enum Look<T> {

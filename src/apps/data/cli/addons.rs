@@ -24,6 +24,7 @@ use super::data::AcceptArgs;
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::addons::{DELETE_RESOURCE, ResourceDeletion, UPDATE_RESOURCE};
+use crate::data::api::sockets::OPEN_CLIENT;
 use crate::data::ops::addons::Resource;
 use crate::data::ops::addons::spec::Wanted;
 use crate::deploy::cli::follow::ChangeArgs;
@@ -32,7 +33,6 @@ use crate::ops::{Outcome, failed, instant, usage};
 use crate::processes::api::sockets::CommandStart;
 use crate::processes::cli::{remote, terminal};
 use crate::projects::cli::health::warn_if_stale;
-use crate::data::api::sockets::OPEN_CLIENT;
 
 #[derive(Subcommand)]
 pub(crate) enum SharedVerb {

@@ -13,7 +13,7 @@ use super::addons::{WaitArgs, shown};
 use super::download;
 use crate::cli::session::Cli;
 use crate::data::api::addons::BackupRequest;
-use crate::data::api::data::{BACK_UP_DATA, FETCH_FILE, GET_DATA, LIST_DATA_BACKUPS, RESTORE_DATA, ACCEPT_EMPTY};
+use crate::data::api::data::{ACCEPT_EMPTY, BACK_UP_DATA, FETCH_FILE, GET_DATA, LIST_DATA_BACKUPS, RESTORE_DATA};
 use crate::data::ops::addons::spec::Wanted;
 use crate::data::ops::data::fetch::Fetch;
 use crate::data::ops::data::restore::Restore;

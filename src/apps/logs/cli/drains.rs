@@ -11,9 +11,9 @@ use clap::{Args, Subcommand};
 use crate::api::Wait;
 use crate::cli::session::{Cli, age};
 use crate::deploy::cli::file;
+use crate::logs::api::drains::{ADD_DRAIN, LIST_DRAINS, REMOVE_DRAIN};
 use crate::logs::ops::drains::{Drain, NewDrain, SWITCH_ON, check_name};
 use crate::ops::{Event, Outcome, usage};
-use crate::logs::api::drains::{ADD_DRAIN, LIST_DRAINS, REMOVE_DRAIN};
 
 /// No sender can tell that a receiver of syslog misreads it.
 const FRAMING: &str = "Note: each message is prefixed with its length. A receiver that splits at line breaks drops such messages \

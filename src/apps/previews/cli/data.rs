@@ -9,7 +9,7 @@ use crate::api::Backend;
 use crate::cli::session::{Cli, age, cell};
 use crate::deploy::cli::file;
 use crate::ops::{Outcome, usage};
-use crate::previews::api::{LIST_PREVIEW_DATA, ALLOW_PREVIEW_DATA, REVOKE_PREVIEW_DATA};
+use crate::previews::api::{ALLOW_PREVIEW_DATA, LIST_PREVIEW_DATA, REVOKE_PREVIEW_DATA};
 use crate::previews::ops::data::{DataConsent, NewDataConsent};
 
 #[derive(Subcommand)]

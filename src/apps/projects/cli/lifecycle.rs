@@ -11,11 +11,11 @@ use crate::cli::session::Cli;
 use crate::ops::{Outcome, refused};
 use crate::processes::cli::terminal::confirm;
 use crate::projects::api::bodies::{Destruction, RootConsent};
+use crate::projects::api::kept::{DELETE_KEPT_PROJECT, GET_REMAINS};
+use crate::projects::api::projects::{ALLOW_ROOT, DESTROY_PROJECT};
 use crate::projects::ops::kept::Remains;
 use crate::projects::ops::lifecycle::Created;
 use crate::projects::ops::root::{self, Effect};
-use crate::projects::api::projects::{ALLOW_ROOT, DESTROY_PROJECT};
-use crate::projects::api::kept::{DELETE_KEPT_PROJECT, GET_REMAINS};
 
 #[derive(Args)]
 pub(crate) struct DestroyArgs {

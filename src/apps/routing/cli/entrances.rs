@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::cli::session::Cli;
 use crate::ops::Outcome;
-use crate::routing::api::public_ports::{PortChoice, GRANT_PORT, REVOKE_PORT};
+use crate::routing::api::public_ports::{GRANT_PORT, PortChoice, REVOKE_PORT};
 use crate::routing::ops::public_ports::GrantedPorts;
 
 #[derive(Args)]

@@ -1,11 +1,11 @@
 //! What the console says about itself and about its caller.
 
+use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use bko_api::console::{GET_CLUSTER, GET_CONFIG, GET_HEALTH, GET_ME, GET_OPEN_API};
 use bko_api::{Call, Caller, Content, Endpoint, Outcome};
 use bko_api_core::about::{Cluster, Config, DatabaseState, Health};
 use schemars::json_schema;
-use axum::http::header;
 
 use crate::console::Console;
 

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::cli::session::Cli;
-use crate::data::api::sockets::{DumpFormat, ExportStart, EXPORT_DATABASE};
+use crate::data::api::sockets::{DumpFormat, EXPORT_DATABASE, ExportStart};
 use crate::data::cli::download;
 use crate::ops::{Outcome, usage};
 

@@ -17,9 +17,9 @@ use std::time::Duration;
 use bko_delivery_core::migrations::{Body, Engine, Step};
 use bko_delivery_core::reconcile::observed::namespace;
 use bko_delivery_core::rights::Access;
-use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::Error;
+use bko_runtime::{controller, lock};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::RwLock;
@@ -90,7 +90,11 @@ pub fn run(context: Arc<Context>, shift: Arc<Shift>) -> BoxFuture<'static, ()> {
     let controller = Arc::new(Controller { context, shift, queue: queue.clone(), notes: Mutex::default() });
     Box::pin(async move {
         controller.follow();
-        queue.run(AT_ONCE, &move |key| Arc::clone(&controller).reconcile(key).boxed()).await;
+        let monitor = controller.context.monitor.clone();
+        controller::Controller::new("migrations", &queue, AT_ONCE)
+            .counting_failures(move || monitor.metrics.error("api"))
+            .run(|key| Arc::clone(&controller).reconcile(key))
+            .await;
     })
 }
 
@@ -140,33 +144,25 @@ impl Controller {
         }
     }
 
-    async fn reconcile(self: Arc<Self>, key: Key) -> Next {
+    async fn reconcile(self: Arc<Self>, key: Key) -> Result<Next, Error> {
         let _working = self.shift.working.read().await;
         if let Some(rest) = self.note(&key, |notes| QUIET.checked_sub(notes.created?.elapsed())) {
-            return Next::After(rest);
+            return Ok(Next::After(rest));
         }
         self.note(&key, |notes| notes.is_overtaken = false);
         let mut steps = self.context.caches.steps(&|cache| cache.list(&key.namespace));
         steps.retain(|step| key_of(step.engine, step) == key && step.metadata.deletion_timestamp.is_none());
         if steps.is_empty() {
             lock(&self.notes).retain(|other, notes| *other != key || notes.is_overtaken);
-            return Next::Done;
+            return Ok(Next::Done);
         }
         if self.shift.leaving.is_cancelled() || self.context.caches.access(&key.namespace) == Access::Pending {
-            return Next::Done;
+            return Ok(Next::Done);
         }
         if let Some(next) = self.note(&key, |notes| notes.postpone(&steps)) {
-            return next;
+            return Ok(next);
         }
-        match self.pass(&key, steps).boxed().await {
-            Ok(again) => again.into(),
-            Err(Error::Overtaken) => Next::Retry,
-            Err(error) => {
-                tracing::warn!(database = %key, %error, "reconciling migrations failed, trying again");
-                self.context.monitor.metrics.error("api");
-                Next::Retry
-            }
-        }
+        self.pass(&key, steps).boxed().await.map(Next::from)
     }
 
     fn note<T>(&self, key: &Key, with: impl FnOnce(&mut Notes) -> T) -> T {

@@ -23,6 +23,7 @@ use bko_delivery_core::reconcile::plan::Kind;
 use bko_delivery_core::reconcile::pull::Pull;
 use bko_delivery_core::reconcile::verdict::Verdict;
 use bko_delivery_core::reconcile::{decide, events};
+use bko_runtime::controller::{self, PassError};
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::{Collection, Error, Requests, path};
@@ -69,12 +70,13 @@ pub fn run(context: Arc<Context>, resolver: Arc<dyn Resolve>) -> BoxFuture<'stat
     Box::pin(async move {
         controller.context.monitor.acknowledge_lineage_through(&queue);
         triggers::register(&controller);
-        queue.run(concurrency, &move |key| Arc::clone(&controller).reconcile(key).boxed()).await;
+        let passes = controller::Controller::new("PackageDeployment", &queue, concurrency);
+        passes.run(|key| Arc::clone(&controller).reconcile(key)).await;
     })
 }
 
 impl Controller {
-    async fn reconcile(self: Arc<Self>, key: Key) -> Next {
+    async fn reconcile(self: Arc<Self>, key: Key) -> Result<Next, PassError> {
         let end = self.context.monitor.metrics.begin_pass();
         let outcome = self.pass(&key).await;
         end(match outcome {
@@ -83,12 +85,10 @@ impl Controller {
             Err(_) => "error",
         });
         match outcome {
-            Ok(again) => again.into_iter().chain(self.pulls.next_change(&key)).min().into(),
-            Err(Error::Overtaken) => Next::Retry,
-            Err(error) => {
-                tracing::warn!(object.kind = "PackageDeployment", object.name = %key, %error, "reconcile failed, trying again");
-                Next::Retry
-            }
+            Ok(again) => Ok(again.into_iter().chain(self.pulls.next_change(&key)).min().into()),
+            Err(Error::Overtaken) => Err(PassError::Conflict),
+            // This includes a name that is taken, since its object has another owner.
+            Err(error) => Err(PassError::Failed(error.to_string())),
         }
     }
 

@@ -55,10 +55,9 @@ use bko_farm_core::queue::Queue;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::snapshot;
 use bko_farm_core::validate::{Invalid, servable, validate};
+use bko_runtime::controller::{self, PassError};
 use bko_runtime::lock;
 use bko_runtime::queue::{self as work, Key, Next};
-use bko_runtime::server::while_leading;
-use futures::FutureExt;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Secret, Service};
@@ -66,9 +65,8 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, MissedTickBehavior, interval};
-use tokio_util::sync::CancellationToken;
 
 use caches::Caches;
 use companion_poller::CompanionPoller;
@@ -211,11 +209,6 @@ impl Controller {
         })
     }
 
-    /// Reconciles while this process leads, until `shutdown`.
-    pub async fn run(self: Arc<Self>, leading: watch::Receiver<bool>, shutdown: CancellationToken) {
-        shutdown.run_until_cancelled(while_leading(leading, || self.clone().lead())).await;
-    }
-
     /// Reconciles for one term as the leader. It never returns; drop it when the lead is lost.
     pub async fn lead(self: Arc<Self>) {
         self.view.synced().await;
@@ -244,27 +237,28 @@ impl Controller {
                 }
             }
         };
-        let pass = |key: Key| self.clone().pass(key.name).boxed();
-        let (passes, expiry) = (queue.run(CONCURRENCY, &pass), self.expire_caches());
-        futures::join!(feed, passes, self.sweep(), self.make_way(), self.prune_sleepers(), expiry);
+        let errors = self.metrics.reconcile_errors.clone();
+        let passes = controller::Controller::new("BuildProject", &queue, CONCURRENCY)
+            .retrying_after(RETRY_OVERTAKEN, RETRY)
+            .counting_failures(move || _ = errors.inc())
+            .run(|key| self.clone().pass(key.name));
+        futures::join!(feed, passes, self.sweep(), self.make_way(), self.prune_sleepers(), self.expire_caches());
     }
 
     /// Reconciles a project, and says when to do so again.
-    async fn pass(self: Arc<Self>, name: String) -> Next {
-        let Some(project) = self.view.project(&name) else { return Next::Done };
+    async fn pass(self: Arc<Self>, name: String) -> Result<Next, PassError> {
+        let Some(project) = self.view.project(&name) else { return Ok(Next::Done) };
         match reconcile(&project, &self).await {
             Ok(again) => {
                 self.metrics.reconciles.inc();
-                again.into()
+                Ok(again.into())
             }
             // The watch brings the newer copy.
-            Err(error) if error.is_overtaken() => Next::After(RETRY_OVERTAKEN),
-            Err(ReconcileError::Unsafe(_)) => Next::After(RETRY_UNSAFE),
+            Err(error) if error.is_overtaken() => Err(PassError::Conflict),
+            Err(ReconcileError::Unsafe(_)) => Ok(Next::After(RETRY_UNSAFE)),
             Err(error) => {
                 self.yield_slot(&project, &error);
-                self.metrics.reconcile_errors.inc();
-                tracing::warn!(project.key = name, %error, "reconcile failed, trying again");
-                Next::After(RETRY)
+                Err(PassError::Failed(error.to_string()))
             }
         }
     }

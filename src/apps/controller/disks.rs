@@ -15,11 +15,11 @@ use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::disk::policy::{Action, Policy};
 use bko_apps_core::disk::{CONFIG_MAP, KEY, Report, STOPPED, Stop, changes};
 use bko_base::json;
+use bko_runtime::controller;
 use bko_runtime::requests::{Error, Requests};
 use bko_runtime::server::Server;
-use bko_runtime::watches::{self, Cache, Signal, Source};
+use bko_runtime::watches::{self, Cache, Source};
 use bko_workload::fields::MetadataExt as _;
-use futures::StreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim};
 use kube::core::DynamicObject;
@@ -49,10 +49,7 @@ async fn guard(server: &Server, requests: &Requests) -> Result<()> {
     let mut all = vec![maps.watch(&server.client, Some(NAMESPACE))];
     all.extend(agents.watches(&server.client));
     all.extend(claims.watches(&server.client));
-    let mut watch = watches::merge(all);
-    while watch.next().await == Some(Signal::Forbidden) {
-        lacks_rights();
-    }
+    let watch = controller::fill(all, "measuring disks").await;
     let stored = maps.get(NAMESPACE, CONFIG_MAP).and_then(|map| Report::from_config_map(&map));
     let mut nodes = Nodes::new(stored.unwrap_or_default());
     let rounds = async {
@@ -78,7 +75,7 @@ async fn guard(server: &Server, requests: &Requests) -> Result<()> {
         }
     };
     tokio::select! {
-        () = watch.for_each(async |_| lacks_rights()) => anyhow::bail!("the watches have ended"),
+        () = watches::follow(watch) => anyhow::bail!("the watches have ended"),
         outcome = rounds => outcome,
     }
 }
@@ -93,12 +90,6 @@ async fn record_losses(requests: &Requests, claims: &Claims, places: &losses::Pl
             Err(error) => tracing::warn!(namespace, claim = name, %error, "cannot record the state of a folder"),
         }
     }
-}
-
-fn lacks_rights() {
-    tracing::error!(
-        "the controller is missing the permissions to measure disks; `bko-install cluster init` restores its roles"
-    );
 }
 
 async fn resume_all(requests: &Requests) -> Result<()> {

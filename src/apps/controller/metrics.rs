@@ -50,6 +50,12 @@ impl Metrics {
         self.errors.get_or_create(&vec![("cause", cause.to_owned())]).inc();
     }
 
+    /// A function that counts one failed pass.
+    pub(crate) fn failure_counter(&self) -> impl Fn() + Send + Sync + use<> {
+        let metrics = self.clone();
+        move || metrics.error("failed")
+    }
+
     pub(crate) fn write(&self, verb: &str, kind: &str) {
         self.writes.get_or_create(&vec![("verb", verb.to_owned()), ("kind", kind.to_owned())]).inc();
     }

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_apps_core::preview;
+use bko_runtime::controller::Controller;
 use bko_runtime::queue::Key;
-use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::core::ObjectMeta;
 
@@ -29,8 +29,10 @@ pub(crate) async fn run(context: &Arc<Context>) {
     context.caches.apps.subscribe(context, app_changed);
     context.caches.apps.all().iter().for_each(|app| app_changed(context, None, Some(app)));
     let memories = Arc::new(Memories::default());
-    let work = |key| pass::run(context.clone(), memories.clone(), key).boxed();
-    futures::join!(context.previews.run(PASSES, &work), sweep(context));
+    let passes = Controller::new("previews", &context.previews, PASSES)
+        .counting_failures(context.metrics.failure_counter())
+        .run(|key| pass::run(context.clone(), memories.clone(), key));
+    futures::join!(passes, sweep(context));
 }
 
 fn app_changed(context: &Context, old: Option<&Outline>, new: Option<&Outline>) {

@@ -8,10 +8,10 @@ use std::time::Duration;
 use bko_apps_core::api::MANAGER;
 use bko_apps_core::config::{NAMESPACE, RoutingMode};
 use bko_runtime::admin::Readiness;
+use bko_runtime::controller::{self, Controller, PassError};
 use bko_runtime::requests::Requests;
 use bko_runtime::server::Server;
-use bko_runtime::watches::{self, Signal};
-use futures::{FutureExt as _, StreamExt as _};
+use futures::FutureExt as _;
 
 use crate::context::Context;
 use crate::environment::Environment;
@@ -39,16 +39,13 @@ async fn term(server: Server, environment: Arc<dyn Environment>, metrics: Metric
     if context.has_edge() {
         all.extend(context.edge.watches(&server.client));
     }
-    let mut watch = watches::merge(all);
-    while watch.next().await == Some(Signal::Forbidden) {
-        lacks_rights();
-    }
+    let watch = controller::fill(all, "apps").await;
     drop(filling);
     let _leading = context.metrics.lead();
     tracing::info!("controller starts");
     context.listen();
-    let follow = watch.for_each(async |_| lacks_rights());
-    let work = |key| pass::run(context.clone(), key).boxed();
+    let apps = Controller::new("App", &context.queue, PASSES).watching(watch);
+    let apps = apps.run(|key| pass::run(context.clone(), key).map(Ok::<_, PassError>));
     let addons = context.environment.addons(&server);
     let notifications = context.environment.notifications(&server);
     // A restore drill has production's receivers and forge tokens, and must not use them.
@@ -58,7 +55,7 @@ async fn term(server: Server, environment: Arc<dyn Environment>, metrics: Metric
         }
     };
     let beside = futures::future::join3(addons, outward, context.environment.disks(&server));
-    futures::join!(follow, reload(&context), context.queue.run(PASSES, &work), beside_the_edge(&context), beside);
+    futures::join!(reload(&context), apps, beside_the_edge(&context), beside);
 }
 
 /// Whether the mode `gateway-api` has left routes, whose hosts the edge takes over. Their kind may not be served.
@@ -77,10 +74,10 @@ async fn has_http_routes(server: &Server) -> bool {
 
 async fn beside_the_edge(context: &Arc<Context>) {
     let Context { server, environment, edge, queue, wakes, .. } = &**context;
-    let wake = |key| pass::wake::run(context.clone(), key).boxed();
+    let wake = |key| pass::wake::run(context.clone(), key).map(Ok::<_, PassError>);
     if context.has_edge() {
         futures::join!(
-            wakes.run(PASSES, &wake),
+            Controller::new("routes", wakes, PASSES).run(wake),
             edge.dns.run(environment, &server.clock, queue),
             edge.traffic.run(&**environment, &edge.pods, queue, &context.metrics.unreadable),
             environment.certificates(server),
@@ -102,12 +99,6 @@ impl Drop for Filling<'_> {
     fn drop(&mut self) {
         self.0.set("caches", true);
     }
-}
-
-fn lacks_rights() {
-    tracing::error!(
-        "the controller is missing permissions in the cluster; `bko-install cluster init` restores its roles"
-    );
 }
 
 async fn reload(context: &Context) {

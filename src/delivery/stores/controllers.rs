@@ -9,11 +9,11 @@ use bko_delivery_core::api::{Cell, DataSet, PackageDeployment, Store, StoreProbe
 use bko_delivery_core::rights::Access;
 use bko_delivery_core::stores::status::{self, Verdict};
 use bko_delivery_core::stores::{Target, secret_name};
+use bko_runtime::controller::Controller;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::Error;
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource as _;
@@ -34,46 +34,23 @@ struct Controllers {
     probed: Mutex<BTreeMap<Key, (Target, Verdict, Instant)>>,
 }
 
-type Pass = fn(Arc<Controllers>, Key) -> BoxFuture<'static, Result<Next, Error>>;
-
 /// Runs the three controllers until the future is dropped.
 pub fn run(context: Arc<Context>) -> BoxFuture<'static, ()> {
     let (stores, data_sets, cells, probed) = Default::default();
     let this = Arc::new(Controllers { context, stores, data_sets, cells, probed });
     this.follow_stores();
     this.follow_cells();
-    let queues = [
-        // A pass of a store mostly waits for its server.
-        this.drive("Store", &this.stores, 64, |this, key| this.store(key).boxed()),
-        this.drive("DataSet", &this.data_sets, 4, |this, key| this.data_set(key).boxed()),
-        this.drive("Cell", &this.cells, 1, |this, key| this.cell(key).boxed()),
-    ];
-    join_all(queues).map(drop).boxed()
+    Box::pin(async move {
+        futures::join!(
+            // A pass of a store mostly waits for its server.
+            Controller::new("Store", &this.stores, 64).run(|key| this.clone().store(key)),
+            Controller::new("DataSet", &this.data_sets, 4).run(|key| this.clone().data_set(key)),
+            Controller::new("Cell", &this.cells, 1).run(|key| this.clone().cell(key)),
+        );
+    })
 }
 
 impl Controllers {
-    fn drive(
-        self: &Arc<Self>,
-        kind: &'static str,
-        queue: &Queue,
-        concurrency: usize,
-        pass: Pass,
-    ) -> BoxFuture<'static, ()> {
-        let (this, queue) = (self.clone(), queue.clone());
-        let work = move |key: Key| {
-            let next = pass(this.clone(), key.clone()).map(move |outcome| match outcome {
-                Ok(next) => next,
-                Err(Error::Overtaken) => Next::Retry,
-                Err(error) => {
-                    tracing::warn!(object.kind = kind, object.name = %key, %error, "reconcile failed, trying again");
-                    Next::Retry
-                }
-            });
-            next.boxed()
-        };
-        async move { queue.run(concurrency, &work).await }.boxed()
-    }
-
     fn follow_stores(self: &Arc<Self>) {
         let caches = &self.context.caches;
         caches.stores.subscribe(self, |this, old, new| {
@@ -94,9 +71,7 @@ impl Controllers {
             let Some(key) = new.or(old).map(|secret| Key::of(&secret.metadata)) else { return };
             this.wake_stores(&key.namespace, &|store| secret_name(store) == Some(&key.name));
         });
-        caches
-            .data_sets
-            .subscribe(self, |this, _, new| new.iter().for_each(|it| this.data_sets.add(Key::of(&it.metadata))));
+        caches.data_sets.enqueue(&self.data_sets, |_, new| new.map(|data_set| Key::of(&data_set.metadata)));
         caches.stores.all().iter().for_each(|store| self.stores.add(Key::of(&store.metadata)));
         caches.data_sets.all().iter().for_each(|data_set| self.data_sets.add(Key::of(&data_set.metadata)));
     }
@@ -113,7 +88,7 @@ impl Controllers {
             };
             this.wake_cells(&|cell| counts(old, cell) != counts(new, cell));
         });
-        caches.cells.subscribe(self, |this, _, new| new.iter().for_each(|it| this.cells.add(Key::of(&it.metadata))));
+        caches.cells.enqueue(&self.cells, |_, new| new.map(|cell| Key::of(&cell.metadata)));
         self.wake_cells(&|_| true);
     }
 
@@ -147,7 +122,7 @@ impl Controllers {
             (store.status.clone().unwrap_or_default(), status::store(&store, &verdict, self.context.clock.now()));
         if old != new {
             self.context.requests().update_status(&Store { status: Some(new.clone()), ..Store::clone(&store) }).await?;
-            self.tell(store.object_ref(&()), &old.conditions, &new.conditions).await;
+            self.record_event(store.object_ref(&()), &old.conditions, &new.conditions).await;
         }
         Ok(next)
     }
@@ -176,7 +151,7 @@ impl Controllers {
                 .requests()
                 .update_status(&DataSet { status: Some(new.clone()), ..DataSet::clone(&data_set) })
                 .await?;
-            self.tell(data_set.object_ref(&()), &old.conditions, &new.conditions).await;
+            self.record_event(data_set.object_ref(&()), &old.conditions, &new.conditions).await;
         }
         Ok(Next::Done)
     }
@@ -198,7 +173,7 @@ impl Controllers {
         Ok(Next::Done)
     }
 
-    async fn tell(&self, object: ObjectReference, old: &[Condition], new: &[Condition]) {
+    async fn record_event(&self, object: ObjectReference, old: &[Condition], new: &[Condition]) {
         let [old, new] = [old, new].map(|conditions| condition::find(conditions, condition::READY));
         let access = self.context.caches.access(object.namespace.as_deref().unwrap_or_default());
         if let Some(new) = new

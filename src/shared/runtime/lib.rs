@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`server`], [`flags`], [`admin`], [`shutdown`] | the shell: its flags, probes and end |
 //! | [`election`], [`lease`], [`cluster_time`] | who leads, and one clock for all replicas |
-//! | [`watches`], [`queue`] | caches, and the loop that runs passes |
+//! | [`controller`], [`watches`], [`queue`] | the loop of a controller, its caches, and the order of its passes |
 //! | [`backoff`], [`read_timeout`] | pauses between attempts, and when one has failed by silence |
 //! | [`requests`], [`writer`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
@@ -20,6 +20,7 @@ pub mod accept;
 pub mod admin;
 pub mod backoff;
 pub mod cluster_time;
+pub mod controller;
 pub mod crowd;
 pub mod descriptors;
 pub mod duration;

@@ -27,7 +27,7 @@ pub use self::changes::changes;
 pub use self::events::{Events, watch_all, watch_object, watch_path};
 pub use self::lookout::Lookout;
 use crate::lock;
-use crate::queue::Key;
+use crate::queue::{Key, Queue};
 
 /// Objects in one page of a list. A page is parsed whole, and the allocator keeps that memory.
 const PAGE: u32 = 100;
@@ -62,7 +62,7 @@ impl Source {
         Self::new(ApiResource::erase::<K>(&()))
     }
 
-    /// The same for a kind that has no type.
+    /// All objects of a kind that has no Rust type, whole.
     pub fn new(resource: ApiResource) -> Self {
         let trim = |metadata: &mut ObjectMeta| metadata.managed_fields = None;
         Self { resource, labels: None, name: None, index: None, metadata_only: false, trim }
@@ -89,6 +89,11 @@ pub fn merge(watches: Vec<Watch>) -> Watch {
         future::ready(*signal == Signal::Forbidden || empty == 0)
     };
     select_all(watches).filter(is_shown).boxed()
+}
+
+/// Polls a watch, and ignores its signals.
+pub async fn follow(watch: Watch) {
+    watch.for_each(|_| future::ready(())).await;
 }
 
 /// The watched objects of one kind. Lists are sorted by namespace and name.
@@ -150,7 +155,17 @@ impl<K: Send + Sync + 'static> Cache<K> {
         }));
     }
 
-    /// The same for as long as `owner` lives. It is held weakly.
+    /// After each later change, adds the keys to `queue` that `keys` returns for the old and the new object.
+    pub fn enqueue<I: IntoIterator<Item = Key>>(
+        &self,
+        queue: &Queue,
+        keys: impl Fn(Option<&K>, Option<&K>) -> I + Send + Sync + 'static,
+    ) {
+        let queue = queue.clone();
+        self.on_change(move |old, new| keys(old, new).into_iter().for_each(|key| queue.add(key)));
+    }
+
+    /// Calls `listener` after each later change, for as long as `owner` lives. The owner is held weakly.
     pub fn subscribe<T: Send + Sync + 'static>(
         &self,
         owner: &Arc<T>,
@@ -230,7 +245,7 @@ impl Shared {
         }
     }
 
-    /// Makes all changes at once, then tells the listeners.
+    /// Makes all changes at once, then calls the listeners.
     fn apply(&self, changes: Vec<(Key, Option<Entry>)>) {
         let mut changed = Vec::new();
         let mut namespaces = lock(&self.namespaces);

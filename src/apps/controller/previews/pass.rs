@@ -36,21 +36,14 @@ struct Pass<'a> {
     is_fresh: bool,
 }
 
-pub(super) async fn run(context: Arc<Context>, memories: Arc<Memories>, key: Key) -> Next {
+pub(super) async fn run(context: Arc<Context>, memories: Arc<Memories>, key: Key) -> Result<Next, Error> {
     let mut memory = lock(&memories).remove(&key).unwrap_or_default();
     let settings = context.environment.settings();
     let outcome = Pass { context: &context, key: &key, settings, memory: &mut memory, is_fresh: false }.run().await;
-    let next = outcome.unwrap_or_else(|error| {
-        if !matches!(error, Error::Overtaken | Error::Exists) {
-            tracing::warn!(app = %key, %error, "a pass over previews failed, trying again");
-            context.metrics.error("failed");
-        }
-        Next::Retry
-    });
-    if next != Next::Done {
+    if !matches!(outcome, Ok(Next::Done)) {
         lock(&memories).insert(key, memory);
     }
-    next
+    outcome
 }
 
 fn reasons<K: Clone + Ord>(setbacks: &BTreeMap<K, Setback>) -> BTreeMap<K, String> {

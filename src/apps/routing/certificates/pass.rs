@@ -48,18 +48,12 @@ pub(crate) struct Context {
     pub(crate) acme: Acme,
 }
 
-pub(crate) async fn run(context: Arc<Context>, name: String) -> Next {
+pub(crate) async fn run(context: Arc<Context>, name: String) -> Result<Next, Error> {
     let ask = lock(&context.index).ask(&name);
-    let outcome = match ask {
+    match ask {
         Some(ask) => context.answer(&ask).await.map(Next::After),
         None => context.remove(&name).await.map(|()| Next::Done),
-    };
-    outcome.unwrap_or_else(|error| {
-        if !matches!(error, Error::Overtaken | Error::Exists) {
-            tracing::warn!(certificate = name, %error, "cannot reconcile a certificate");
-        }
-        Next::Retry
-    })
+    }
 }
 
 impl Context {

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bko_apps_core::config::{Config, NAMESPACE};
 use bko_apps_core::edge::{self, CertificateRecord, CertificateSource};
+use bko_runtime::controller::{self, Controller};
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::reason::Told;
 use bko_runtime::server::Server;
-use bko_runtime::watches::{self, Cache, Lookout, Metadata, Signal, Source};
+use bko_runtime::watches::{Cache, Lookout, Signal, Source};
 use bko_workload::fields::MetadataExt as _;
 use futures::{FutureExt as _, StreamExt as _, future};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -39,21 +40,15 @@ pub async fn run(server: &Server, config: &Config, metrics: Metrics) {
     let (routes, client, edge) = (Cache::new(Source::of::<Ingress>()), &server.client, Some(edge::NAMESPACE));
     term.listen(&routes);
     let (secrets, records) = (term.context.secrets.watch(client, edge), term.records.watch(client, edge));
-    let mut watch = watches::merge(vec![routes.watch(client, edge), secrets, records]);
-    while watch.next().await == Some(Signal::Forbidden) {
-        tracing::error!(
-            "the controller is missing permissions for the edge; `bko-install cluster init` restores its roles"
-        );
-    }
+    let watch = controller::fill(vec![routes.watch(client, edge), secrets, records], "the edge").await;
     term.context.platform.refresh(&term.context.store, &term.authority, server.clock.now()).await;
     term.queue.add(key(edge::ACCOUNT_CONFIG_MAP));
-    let context = term.context.clone();
-    let work = move |key: Key| match key.name.as_str() {
-        edge::ACCOUNT_CONFIG_MAP => maintain_account(context.clone()).boxed(),
-        _ => pass::run(context.clone(), key.name).boxed(),
-    };
-    let follow = watch.for_each(|_| future::ready(()));
-    futures::join!(follow, term.poll(), term.follow_cert_manager(client), term.queue.run(PASSES, &work));
+    let passes =
+        Controller::new("certificates", &term.queue, PASSES).watching(watch).run(|key| match key.name.as_str() {
+            edge::ACCOUNT_CONFIG_MAP => maintain_account(term.context.clone()).map(Ok).boxed(),
+            _ => pass::run(term.context.clone(), key.name).boxed(),
+        });
+    futures::join!(term.poll(), term.follow_cert_manager(client), passes);
 }
 
 fn key(name: &str) -> Key {
@@ -66,14 +61,14 @@ async fn maintain_account(context: Arc<Context>) -> Next {
     Next::After(ACCOUNT_RETRY)
 }
 
-/// Asks for a pass over the request that an object was made for.
-fn changed(queue: &Queue, old: Option<&ObjectMeta>, new: Option<&ObjectMeta>) {
-    for object in old.into_iter().chain(new) {
+/// The keys of the requests that a changed object was made for.
+fn requests_of<K>(old: Option<&K>, new: Option<&K>, metadata: fn(&K) -> &ObjectMeta) -> Vec<Key> {
+    let request = |object: &ObjectMeta| {
         let name = object.name.as_deref().unwrap_or_default();
-        if store::is_ours(object) || name == edge::ACCOUNT_CONFIG_MAP {
-            queue.add(key(name.strip_suffix(ISSUED).unwrap_or(name)));
-        }
-    }
+        let is_ours = store::is_ours(object) || name == edge::ACCOUNT_CONFIG_MAP;
+        is_ours.then(|| key(name.strip_suffix(ISSUED).unwrap_or(name)))
+    };
+    old.into_iter().chain(new).map(metadata).filter_map(request).collect()
 }
 
 struct Term {
@@ -119,10 +114,10 @@ impl Term {
             let concerned = lock(&context.index).set(name, new.cloned());
             concerned.iter().for_each(|name| queue.add(key(name)));
         });
+        self.context.secrets.enqueue(&self.queue, |old, new| requests_of(old, new, |secret| &secret.metadata));
         let queue = self.queue.clone();
         self.context.secrets.subscribe(&self.context, move |context, old, new| {
             let (old, new) = (old.map(|it| &it.metadata), new.map(|it| &it.metadata));
-            changed(&queue, old, new);
             // Others may have been allowed to cover this host only because it had their certificate.
             let [before, after] = [old, new].map(|it| it?.annotation(FINGERPRINT));
             if let Some(name) = old.and_then(|old| old.name.as_deref()).filter(|_| before != after) {
@@ -130,12 +125,8 @@ impl Term {
                 sharing.iter().for_each(|name| queue.add(key(name)));
             }
         });
-        let queue = self.queue.clone();
-        self.records.on_change(move |old, new| changed(&queue, old.map(|it| &it.metadata), new.map(|it| &it.metadata)));
-        let queue = self.queue.clone();
-        self.context.certificates.on_change(move |old: Option<&Metadata>, new| {
-            changed(&queue, old.map(|it| &it.metadata), new.map(|it| &it.metadata));
-        });
+        self.records.enqueue(&self.queue, |old, new| requests_of(old, new, |record| &record.metadata));
+        self.context.certificates.enqueue(&self.queue, |old, new| requests_of(old, new, |issued| &issued.metadata));
     }
 
     fn queue_all(&self, source: &CertificateSource) {

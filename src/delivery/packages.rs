@@ -14,9 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_delivery_core::api::{
-    ClickHouseMigration, PackageDeployment, PackageDeploymentStatus, PostgresMigration, label,
-};
+use bko_delivery_core::api::{PackageDeployment, PackageDeploymentStatus, label};
 use bko_delivery_core::package::Package;
 use bko_delivery_core::reconcile::observed::Observed;
 use bko_delivery_core::reconcile::plan::Kind;
@@ -29,9 +27,6 @@ use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::{Collection, Error, Requests, path};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::batch::v1::{CronJob, Job};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Resource as _;
 use kube::core::ApiResource;
 
@@ -43,6 +38,8 @@ use crate::resolver::Resolve;
 pub struct Controller {
     context: Arc<Context>,
     requests: Requests,
+    /// The kinds that plans write.
+    kinds: [ApiResource; Kind::ALL.len()],
     queue: Queue,
     pulls: Pulls,
     levels: observe::Levels,
@@ -65,8 +62,8 @@ pub fn run(context: Arc<Context>, resolver: Arc<dyn Resolve>) -> BoxFuture<'stat
     let (queue, concurrency) = (Queue::default(), context.config.concurrency.max(1));
     let pulls = Pulls::new(resolver, queue.clone());
     let (levels, notes) = Default::default();
-    let controller =
-        Arc::new(Controller { requests: context.requests(), context, queue: queue.clone(), pulls, levels, notes });
+    let (requests, kinds) = (context.requests(), Kind::ALL.map(Kind::resource));
+    let controller = Arc::new(Controller { requests, kinds, context, queue: queue.clone(), pulls, levels, notes });
     Box::pin(async move {
         controller.context.monitor.acknowledge_lineage_through(&queue);
         triggers::register(&controller);
@@ -168,7 +165,7 @@ impl Controller {
     }
 
     fn objects(&self, kind: Kind, namespace: &str) -> Collection {
-        let ApiResource { api_version, plural, .. } = resource(kind);
+        let ApiResource { api_version, plural, .. } = kind.resource();
         self.requests.at(path(&api_version, namespace, &plural))
     }
 }
@@ -176,18 +173,6 @@ impl Controller {
 /// The package, once it is pulled.
 fn package(observed: &Observed) -> Option<&Package> {
     if let Pull::Done(pulled) = &observed.pull { Some(&*pulled.package) } else { None }
-}
-
-fn resource(kind: Kind) -> ApiResource {
-    match kind {
-        Kind::Job => ApiResource::erase::<Job>(&()),
-        Kind::CronJob => ApiResource::erase::<CronJob>(&()),
-        Kind::Deployment => ApiResource::erase::<Deployment>(&()),
-        Kind::ConfigMap => ApiResource::erase::<ConfigMap>(&()),
-        Kind::Secret => ApiResource::erase::<Secret>(&()),
-        Kind::ClickHouseMigration => ApiResource::erase::<ClickHouseMigration>(&()),
-        Kind::PostgresMigration => ApiResource::erase::<PostgresMigration>(&()),
-    }
 }
 
 /// Selects the objects of the PackageDeployment with this UID.

@@ -36,12 +36,14 @@ pub mod validate;
 pub mod verdict;
 pub mod withdrawn;
 
+use bko_base::json::to_value;
+use bko_base::write::Write;
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 
 use self::build::Desired;
 use self::observed::Observed;
-use self::plan::{Object, Plan, Write};
+use self::plan::{Plan, written_migration};
 use self::pull::Pull;
 use self::settings::Settings;
 use self::verdict::Verdict;
@@ -90,8 +92,7 @@ fn admit<'a>(observed: &'a Observed, plan: &mut Plan) -> Result<Desired<'a>, Ver
 
 /// No migration is undone. So before one is written, the API server judges schedule, time zone and pod.
 fn rehearse(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
-    let migrates =
-        |write: &Write| matches!(write, Write::Create(Object::Migration(_)) | Write::Update(Object::Migration(_)));
+    let migrates = |write: &Write| written_migration(write).is_some();
     if desired.settings.mode == Mode::Semantic || !plan.writes.iter().any(migrates) {
         return Ok(());
     }
@@ -99,11 +100,11 @@ fn rehearse(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
     let workload = match &desired.settings.schedule {
         Some(schedule) => {
             let spec = job::scheduled(desired.marks(), run, schedule);
-            Object::CronJob(CronJob { metadata, spec, status: None }.into())
+            to_value(&CronJob { metadata, spec, status: None })
         }
-        None => Object::Job(Job { metadata, spec: Some(run), status: None }.into()),
+        None => to_value(&Job { metadata, spec: Some(run), status: None }),
     };
-    plan.writes.insert(0, Write::Rehearse(workload));
+    plan.writes.insert(0, Write::Validate(workload));
     Ok(())
 }
 
@@ -126,7 +127,7 @@ fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Verdict {
             desired.observed.live.secrets.iter().any(|live| desired.is_here(live) && live.name == *name)
         };
         if let Some(secret) = desired.secret().filter(|secret| !exists(&secret.metadata.name)) {
-            plan.writes.insert(0, Write::Create(Object::Secret(secret.into())));
+            plan.writes.insert(0, Write::create(&secret));
         }
         prune::decide(desired, plan);
     } else {

@@ -41,8 +41,7 @@ impl Controller {
     }
 
     async fn empty(&self, namespace: &str, owner: &str) -> Result<(), Error> {
-        let workloads = [Kind::CronJob, Kind::Job, Kind::Deployment, Kind::ConfigMap, Kind::Secret];
-        for kind in workloads.into_iter().chain([Kind::ClickHouseMigration, Kind::PostgresMigration]) {
+        for kind in Kind::ALL {
             let objects = self.objects(kind, namespace);
             for object in objects.list_metadata(&owned_by(owner)).await? {
                 objects.delete(&ObjectMeta { resource_version: None, ..object }).await?;

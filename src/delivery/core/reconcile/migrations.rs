@@ -7,12 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bko_base::json::to_value;
+use bko_base::write::Write;
 use bko_sql_core::Style;
 use serde_json::json;
 
 use super::build::{self, Desired, annotate};
 use super::observed::annotated;
-use super::plan::{Kind, Object, Plan, Write};
+use super::plan::{Kind, Plan};
 use super::verdict::{PROGRESSING, Verdict};
 use crate::api::{Migration, Mode, SchemaPolicy, annotation, condition, reason};
 use crate::manifest;
@@ -30,9 +32,9 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
     let mut own = Vec::new();
     for step in wanted {
         match live.get(&identity(&step)).copied() {
-            None => plan.writes.push(Write::Create(Object::Migration(step))),
+            None => plan.writes.push(Write::Create(to_value(&step))),
             Some(live) => {
-                plan.writes.extend(revised(live, &step).map(|step| Write::Update(Object::Migration(step))));
+                plan.writes.extend(revised(live, &step).map(|step| Write::Update(to_value(&step))));
                 own.push(live);
             }
         }

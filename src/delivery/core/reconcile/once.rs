@@ -4,6 +4,7 @@
 //! if the status has changed. Only the Job with the recorded UID is released. A second Job of the same
 //! revision, made after a crash or by a former leader, therefore never starts.
 
+use bko_base::write::Write;
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
 
@@ -11,7 +12,7 @@ use super::build::{Desired, annotate, hash, json};
 use super::history;
 use super::observed::{Observed, annotated, name, uid};
 use super::obstacle::{self, POD_NOT_STARTING};
-use super::plan::{Kind, Object, Plan, Write};
+use super::plan::{Kind, Plan};
 use super::verdict::{PROGRESSING, Verdict};
 use crate::api::{ConcurrencyPolicy, Phase, Run, RunStatus, annotation, reason};
 
@@ -71,15 +72,13 @@ pub fn start(desired: &Desired<'_>, spec: JobSpec, plan: &mut Plan) -> Result<Ru
             if desired.observed.object.spec.concurrency_policy != Some(ConcurrencyPolicy::Replace) {
                 make_way(desired, plan)?;
             }
-            plan.writes.push(Write::Create(Object::Job(held(desired, &id, spec).into())));
+            plan.writes.push(Write::create(&held(desired, &id, spec)));
             return Err(starting(&id));
         }
     };
     plan.status.run_request = request(desired).map(str::to_owned);
     match found.filter(|job| is_held(job)) {
-        Some(job) if uid(&job.metadata) == run.uid => {
-            plan.writes.push(Write::Update(Object::Job(released(job).into())))
-        }
+        Some(job) if uid(&job.metadata) == run.uid => plan.writes.push(Write::update(&released(job))),
         Some(second) => plan.delete(Kind::Job, &second.metadata),
         None => {}
     }

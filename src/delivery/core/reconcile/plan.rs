@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use bko_base::object::Live;
+use bko_base::write::Write;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Serialize;
+use kube_core::ApiResource;
 
-use super::mount::Mount;
 use super::verdict::{State, Verdict};
 use crate::api::PackageDeploymentStatus;
-use crate::migrations::{Engine, Step};
+use crate::migrations::{self, Engine};
 
 /// The kinds that the controller writes in a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +29,17 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// All kinds, in an order in which they can be deleted.
+    pub const ALL: [Self; 7] = [
+        Self::CronJob,
+        Self::Job,
+        Self::Deployment,
+        Self::ConfigMap,
+        Self::Secret,
+        Self::ClickHouseMigration,
+        Self::PostgresMigration,
+    ];
+
     /// The kind of an engine's migrations.
     pub fn of(engine: Engine) -> Self {
         match engine {
@@ -35,59 +47,25 @@ impl Kind {
             Engine::Postgres => Self::PostgresMigration,
         }
     }
-}
 
-/// An object of one of those kinds.
-#[derive(Serialize)]
-#[serde(untagged)]
-#[expect(missing_docs, reason = "they are named as in Kubernetes")]
-pub enum Object {
-    Job(Box<Job>),
-    CronJob(Box<CronJob>),
-    Deployment(Box<Deployment>),
-    ConfigMap(Box<ConfigMap>),
-    Secret(Box<Secret>),
-    Migration(Step),
-}
-
-/// One change. That of a live object is refused if the object has changed since it was observed.
-pub enum Write {
-    /// Makes an object. One that exists is never taken over.
-    Create(Object),
-    /// Asks the API server whether such an object is valid. Nothing is stored.
-    Rehearse(Object),
-    /// Replaces an object.
-    Update(Object),
-    /// Replaces a CronJob, after it was told that no start is due before this time.
-    Reschedule(Box<CronJob>, Timestamp),
-    /// Tells the pods of a user's Deployment the name of the current semantic ConfigMap.
-    Announce(Box<ObjectMeta>, String),
-    /// The same, and changes the volume by which they read it.
-    Mount(Box<ObjectMeta>, Box<Mount>),
-    /// Deletes an object, and then what it owns.
-    Delete(Kind, Box<ObjectMeta>),
-}
-
-impl Write {
-    /// The verb, and the object that is written.
-    pub fn subject(&self) -> (&'static str, Kind, &ObjectMeta) {
-        let (verb, object) = match self {
-            Self::Create(object) | Self::Rehearse(object) => ("create", object),
-            Self::Update(object) => ("update", object),
-            Self::Reschedule(cron_job, _) => return ("reschedule", Kind::CronJob, &cron_job.metadata),
-            Self::Announce(metadata, _) => return ("patch", Kind::Deployment, metadata),
-            Self::Mount(metadata, _) => return ("update", Kind::Deployment, metadata),
-            Self::Delete(kind, metadata) => return ("delete", *kind, metadata),
-        };
-        match object {
-            Object::Job(object) => (verb, Kind::Job, &object.metadata),
-            Object::CronJob(object) => (verb, Kind::CronJob, &object.metadata),
-            Object::Deployment(object) => (verb, Kind::Deployment, &object.metadata),
-            Object::ConfigMap(object) => (verb, Kind::ConfigMap, &object.metadata),
-            Object::Migration(step) => (verb, Kind::of(step.engine), &step.metadata),
-            Object::Secret(object) => (verb, Kind::Secret, &object.metadata),
+    /// The kind's group, version and plural.
+    pub fn resource(self) -> ApiResource {
+        match self {
+            Self::Job => ApiResource::erase::<Job>(&()),
+            Self::CronJob => ApiResource::erase::<CronJob>(&()),
+            Self::Deployment => ApiResource::erase::<Deployment>(&()),
+            Self::ConfigMap => ApiResource::erase::<ConfigMap>(&()),
+            Self::Secret => ApiResource::erase::<Secret>(&()),
+            Self::ClickHouseMigration => migrations::resource(Engine::ClickHouse),
+            Self::PostgresMigration => migrations::resource(Engine::Postgres),
         }
     }
+}
+
+/// The migration that a write creates or replaces.
+pub fn written_migration(write: &Write) -> Option<Live<'_>> {
+    let is_migration = migrations::ENGINES.iter().any(|engine| migrations::resource(*engine).kind == write.kind());
+    (is_migration && matches!(write, Write::Create(_) | Write::Update(_))).then(|| Live(write.object()))
 }
 
 /// A status, and the writes that it allows.
@@ -95,7 +73,7 @@ impl Write {
 pub struct Plan {
     /// Stored first, and only if the PackageDeployment is still the one observed.
     pub status: PackageDeploymentStatus,
-    /// Made in order. The first that fails ends the pass.
+    /// Made in order. The first that fails ends the pass. A creation never takes an existing object over.
     pub writes: Vec<Write>,
     /// Whether something is deleted or closed for good. Caches lag, so they must not decide that.
     pub irreversible: bool,
@@ -116,10 +94,10 @@ impl Plan {
 
     /// Deletes an object, unless it is going already.
     pub fn delete(&mut self, kind: Kind, metadata: &ObjectMeta) {
-        let planned = self.writes.iter().any(|write| write.subject() == ("delete", kind, metadata));
-        if metadata.deletion_timestamp.is_none() && !planned {
+        let deletion = Write::delete_of(&kind.resource(), metadata);
+        if metadata.deletion_timestamp.is_none() && !self.writes.contains(&deletion) {
             self.irreversible = true;
-            self.writes.push(Write::Delete(kind, metadata.clone().into()));
+            self.writes.push(deletion);
         }
     }
 

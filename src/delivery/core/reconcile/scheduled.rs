@@ -1,12 +1,13 @@
 //! A batch package on a schedule: one CronJob, and one more Job for each request.
 
+use bko_base::write::Write;
 use bko_workload::job::{self, Schedule};
 use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, Job, JobSpec};
 
 use super::build::{Desired, annotate, covers, hash, is_current, json, overlaid};
 use super::observed::{Observed, annotated, is_scheduled};
 use super::obstacle::POD_NOT_STARTING;
-use super::plan::{Kind, Object, Plan, Write};
+use super::plan::{Kind, Plan};
 use super::verdict::{PROGRESSING, Verdict};
 use super::{once, settings, shape};
 use crate::api::{Phase, RunStatus};
@@ -47,17 +48,17 @@ fn keep(desired: &Desired<'_>, spec: CronJobSpec, plan: &mut Plan) -> bool {
     let wanted = json(&spec);
     let metadata = desired.revised(&wanted);
     let Some(live) = desired.observed.live.cron_jobs.iter().find(|live| desired.is_here(&live.metadata)) else {
-        plan.writes.push(Write::Create(Object::CronJob(CronJob { metadata, spec, status: None }.into())));
+        plan.writes.push(Write::create(&CronJob { metadata, spec, status: None }));
         return false;
     };
     let current = is_current(&live.metadata, &metadata);
     if !current || !covers(&json(&live.spec), &wanted) {
         let catches_up = would_catch_up(&live.spec, &spec);
-        let next = Box::new(CronJob { metadata: overlaid(&live.metadata, metadata), spec, status: None });
+        let next = CronJob { metadata: overlaid(&live.metadata, metadata), spec, status: None };
         plan.writes.push(if catches_up {
-            Write::Reschedule(next, desired.observed.now)
+            Write::Reschedule(json(&next), desired.observed.now)
         } else {
-            Write::Update(Object::CronJob(next))
+            Write::update(&next)
         });
     }
     current
@@ -121,8 +122,8 @@ pub(crate) fn suspend_first(observed: &Observed, plan: &mut Plan) {
 /// Makes a CronJob start no more Jobs.
 pub fn suspend(live: &CronJob, plan: &mut Plan) {
     if live.spec.suspend != Some(true) {
-        let mut next = Box::new(live.clone());
+        let mut next = live.clone();
         next.spec.suspend = Some(true);
-        plan.writes.push(Write::Update(Object::CronJob(next)));
+        plan.writes.push(Write::update(&next));
     }
 }

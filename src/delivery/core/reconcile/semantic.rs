@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::write::Write;
 use bko_workload::deployment::{self, Rollout};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ConfigMap;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::build::{Desired, hash, json};
 use super::history;
 use super::mount::{self, Mount};
 use super::observed::{annotated, name, uid};
-use super::plan::{Object, Plan, Write};
+use super::plan::Plan;
 use super::verdict::{PROGRESSING, State, Verdict};
 use crate::api::reason;
 use crate::model_files;
@@ -36,8 +37,7 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
     if !live.config_maps.iter().any(|map| desired.is_here(map) && name(map) == revision) {
         let map = content(&desired.pulled.package.semantic)
             .map_err(|fault| Verdict::stalled(reason::GENERATION_FAILED, fault))?;
-        plan.writes
-            .push(Write::Create(Object::ConfigMap(ConfigMap { metadata: desired.metadata(&revision), ..map }.into())));
+        plan.writes.push(Write::create(&ConfigMap { metadata: desired.metadata(&revision), ..map }));
         return Ok(Verdict::waiting(PROGRESSING, format!("waiting for ConfigMap {revision:?} to be written")));
     }
     let followers = live.cubes.iter().filter(|cube| desired.is_here(&cube.metadata));
@@ -65,11 +65,12 @@ fn follow(desired: &Desired<'_>, cube: &Deployment, revision: &str, plan: &mut P
     let files = desired.pulled.package.semantic.keys().cloned().collect();
     let mount = Mount { revision: revision.to_owned(), path, files };
     if !mount.is_in(cube) {
-        plan.writes.push(Write::Mount(cube.metadata.clone().into(), mount.into()));
+        plan.writes.push(Write::edit(cube, move |cube| hand_over(cube, &mount)));
         return Some(Verdict::waiting(PROGRESSING, format!("waiting for the volumes of {follower} to be changed")));
     }
     if announced(cube) != Some(revision) {
-        plan.writes.push(Write::Announce(cube.metadata.clone().into(), mount.revision));
+        let fields = json!({"spec": {"template": {"metadata": {"annotations": {ANNOUNCEMENT: revision}}}}});
+        plan.writes.push(Write::patch(cube, fields));
         return Some(Verdict::waiting(PROGRESSING, format!("waiting for {follower} to be annotated")));
     }
     // Pods that fetch the model themselves say nothing of it by running.
@@ -87,7 +88,7 @@ fn follow(desired: &Desired<'_>, cube: &Deployment, revision: &str, plan: &mut P
 }
 
 /// Gives a follower, as JSON, the volume and the announcement together, so that its pods are replaced once.
-pub fn hand_over(cube: &mut Value, mount: &Mount) {
+fn hand_over(cube: &mut Value, mount: &Mount) {
     let template = &mut cube["spec"]["template"];
     template["metadata"]["annotations"][ANNOUNCEMENT] = mount.revision.as_str().into();
     mount.put_into(&mut template["spec"]);

@@ -3,6 +3,7 @@
 //! What a rollback needs is kept in the Deployment's annotations, so it changes together with the template.
 
 use bko_base::printable;
+use bko_base::write::Write;
 use bko_workload::deployment::{self, Rollout, Service};
 use bko_workload::pod;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
@@ -12,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::build::{Desired, VERSION, annotate, covers, is_current, json, overlaid};
 use super::observed::{annotated, labelled, name};
 use super::obstacle::{self, POD_NOT_STARTING};
-use super::plan::{Object, Plan, Write};
+use super::plan::Plan;
 use super::verdict::{PROGRESSING, Verdict};
 use super::{history, shape};
 use crate::api::{Mode, Phase, Strategy, annotation, label, reason};
@@ -31,8 +32,7 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
     annotate(&mut metadata, REPLICAS, &desired.settings.replicas.to_string());
     let written = progressing(desired, "the change has not been observed yet");
     let Some(live) = desired.observed.live.deployments.iter().find(|live| desired.is_here(&live.metadata)) else {
-        plan.writes
-            .push(Write::Create(Object::Deployment(Deployment { metadata, spec: Some(spec), status: None }.into())));
+        plan.writes.push(Write::create(&Deployment { metadata, spec: Some(spec), status: None }));
         return Ok(written);
     };
     let mut next = changed(live, metadata, spec);
@@ -41,7 +41,7 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
         if let Some(good) = live.spec.as_ref().filter(|_| has_pods(live) && deployment::has_rolled_out(live)) {
             annotate(&mut next.metadata, LAST_GOOD, &json(&good.template).to_string());
         }
-        plan.writes.push(Write::Update(Object::Deployment(next.into())));
+        plan.writes.push(Write::update(&next));
         return Ok(written);
     }
     if let Some(why) = annotated(&live.metadata, ROLLED_BACK) {
@@ -50,7 +50,7 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
     }
     let verdict = judge(desired, live, plan);
     if plan.writes.is_empty() && !covers(&json(&live.spec), &json(&next.spec)) {
-        plan.writes.push(Write::Update(Object::Deployment(next.into())));
+        plan.writes.push(Write::update(&next));
     }
     Ok(verdict)
 }
@@ -106,9 +106,7 @@ fn judge(desired: &Desired<'_>, live: &Deployment, plan: &mut Plan) -> Verdict {
             let why =
                 format!("Deployment {name:?} has exceeded its progress deadline: {}", with_cause(desired, missing));
             if desired.observed.object.spec.rollback_on_failure == Some(true) {
-                plan.writes.extend(
-                    rolled_back(desired, live, &why).map(|back| Write::Update(Object::Deployment(back.into()))),
-                );
+                plan.writes.extend(rolled_back(desired, live, &why).map(|back| Write::update(&back)));
             }
             Verdict::stalled("RolloutFailed", why)
         }

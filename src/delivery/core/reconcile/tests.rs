@@ -7,12 +7,13 @@ mod shaping;
 
 use std::sync::Arc;
 
+use bko_base::write::Write;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::observed::{Live, Observed};
-use super::plan::{Object, Plan, Write};
+use super::plan::Plan;
 use super::pull::{Failed, Pull, Pulled, Retry};
 use super::settings::Settings;
 use super::{decide, events, validate};
@@ -64,14 +65,13 @@ fn pass(observed: &mut Observed) -> Plan {
 }
 
 fn writes(plan: &Plan) -> Vec<String> {
-    plan.writes.iter().map(Write::subject).map(|(verb, kind, _)| format!("{verb} {kind:?}")).collect()
+    plan.writes.iter().map(|write| format!("{} {}", write.verb(), write.kind())).collect()
 }
 
 fn written_job(plan: &Plan, uid: &str) -> Arc<Job> {
-    let [Write::Create(Object::Job(job)) | Write::Update(Object::Job(job))] = &plan.writes[..] else {
-        panic!("{:?}", writes(plan))
-    };
-    let mut job = job.clone();
+    let [Write::Create(job) | Write::Update(job)] = &plan.writes[..] else { panic!("{:?}", writes(plan)) };
+    assert_eq!(job["kind"], "Job");
+    let mut job: Job = parsed(job.clone());
     job.metadata.uid = Some(uid.into());
     job.into()
 }
@@ -96,14 +96,11 @@ fn report(seen: &mut Observed, mut status: Value) {
 
 /// Stores the CronJob or the Deployment that a pass writes.
 fn store_workload(seen: &mut Observed) {
-    match pass(seen).writes.remove(0) {
-        Write::Create(Object::CronJob(new)) | Write::Update(Object::CronJob(new)) => {
-            seen.live.cron_jobs = vec![new.into()]
-        }
-        Write::Create(Object::Deployment(new)) | Write::Update(Object::Deployment(new)) => {
-            seen.live.deployments = vec![new.into()]
-        }
-        other => panic!("{:?}", other.subject()),
+    let write = pass(seen).writes.remove(0);
+    match (write.kind(), &write) {
+        ("CronJob", Write::Create(new) | Write::Update(new)) => seen.live.cron_jobs = vec![parsed(new.clone())],
+        ("Deployment", Write::Create(new) | Write::Update(new)) => seen.live.deployments = vec![parsed(new.clone())],
+        _ => panic!("{write:?}"),
     }
 }
 

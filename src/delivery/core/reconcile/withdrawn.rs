@@ -3,6 +3,7 @@
 //! It needs only the spec, so it acts also while the earlier version cannot be pulled or may not run. Only
 //! `schemaPolicy: refuse` asks for the current workload to stay until the earlier version is known to fit.
 
+use bko_base::write::Write;
 use bko_workload::{job, pod};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -10,7 +11,7 @@ use semver::Version;
 
 use super::build::VERSION;
 use super::observed::{Observed, annotated, uid};
-use super::plan::{Kind, Object, Plan, Write};
+use super::plan::{Kind, Plan};
 use super::pull::Pull;
 use super::validate::given;
 use super::verdict::{State, Verdict};
@@ -26,8 +27,7 @@ pub(crate) fn stop_jobs(observed: &Observed, plan: &mut Plan) {
     }
     let mut others = std::mem::take(&mut plan.writes);
     for job in observed.live.unfinished().filter(|job| job::end(job).is_none() && !once::is_held(job)) {
-        let goes = job.metadata.deletion_timestamp.is_some()
-            || others.iter().any(|write| write.subject() == ("delete", Kind::Job, &job.metadata));
+        let goes = job.metadata.deletion_timestamp.is_some() || others.contains(&Write::delete(job));
         let earlier = before(&plan.status.history, |run| run.uid == uid(&job.metadata));
         if goes || !is_withdrawn(observed, &job.metadata, earlier) {
             continue;
@@ -37,7 +37,7 @@ pub(crate) fn stop_jobs(observed: &Observed, plan: &mut Plan) {
         } else if job.spec.as_ref().is_some_and(|spec| spec.backoff_limit != Some(0)) {
             let mut last = job.clone();
             last.spec.get_or_insert_default().backoff_limit = Some(0);
-            plan.writes.push(Write::Update(Object::Job(last.into())));
+            plan.writes.push(Write::update(&last));
         }
     }
     plan.writes.append(&mut others);

@@ -11,7 +11,7 @@ const MODEL: &str = "datakit-semantic-model";
 fn followed(path: Option<&str>) -> Observed {
     let files = [("cubes/orders.yml".to_owned(), Vec::new())].into();
     let mut seen = observed(json!({"mode": "semantic"}), Package { semantic: files, ..package(json!({})) });
-    seen.live.config_maps = vec![pass(&mut seen).writes[0].subject().2.clone()];
+    seen.live.config_maps = vec![parsed(pass(&mut seen).writes[0].object()["metadata"].clone())];
     let containers = json!([{"name": "cube", "volumeMounts": [{"name": "conf", "mountPath": "/cube/conf"}]}]);
     let template = json!({"spec": {"containers": containers, "volumes": [{"name": "conf", "emptyDir": {}}]}});
     let metadata = json!({"name": "cube", "namespace": "c0"});
@@ -31,9 +31,9 @@ fn ask_for(seen: &mut Observed, path: Option<&str>) {
 /// Makes the one write of a pass, and returns the spec of the follower's pods.
 fn store(seen: &mut Observed) -> Value {
     let plan = pass(seen);
-    let [Write::Mount(_, mount)] = &plan.writes[..] else { panic!("{:?}", writes(&plan)) };
+    let [Write::Edit(_, editor)] = &plan.writes[..] else { panic!("{:?}", writes(&plan)) };
     let mut next = json!(cube(seen));
-    semantic::hand_over(&mut next, mount);
+    (editor.0)(&mut next);
     *cube(seen) = parsed(next.clone());
     next["spec"]["template"]["spec"].take()
 }
@@ -42,7 +42,8 @@ fn store(seen: &mut Observed) -> Value {
 fn a_follower_that_names_no_folder_is_only_annotated() {
     let mut seen = followed(None);
     let plan = pass(&mut seen);
-    let [Write::Announce(_, revision)] = &plan.writes[..] else { panic!("{:?}", writes(&plan)) };
+    let [Write::Patch(patch)] = &plan.writes[..] else { panic!("{:?}", writes(&plan)) };
+    let revision = &patch["spec"]["template"]["metadata"]["annotations"][semantic::ANNOUNCEMENT];
     cube(&mut seen).spec.as_mut().unwrap().template.metadata =
         parsed(json!({"annotations": {semantic::ANNOUNCEMENT: revision}}));
     let plan = pass(&mut seen);

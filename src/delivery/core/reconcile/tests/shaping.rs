@@ -13,7 +13,7 @@ fn shaped(mut spec: Value) -> Observed {
 
 fn created(seen: &Observed) -> Value {
     let [Write::Create(object)] = &decide(seen).writes[..] else { panic!("nothing is created") };
-    json!(object)
+    object.clone()
 }
 
 #[test]

@@ -55,7 +55,10 @@ fn converse(mut stream: &TcpStream) -> Result<()> {
 }
 
 fn object(path: &str) -> Option<Value> {
-    let list = |item| json!({"metadata": {"resourceVersion": "1"}, "items": [item]});
+    let list = |mut item: Value| {
+        item["metadata"]["namespace"] = path.rsplit('/').nth(1).into();
+        json!({"metadata": {"resourceVersion": "1"}, "items": [item]})
+    };
     Some(match path.rsplit('/').next()? {
         "version" => json!({
             "major": "1", "minor": "36", "gitVersion": "v1.36.3", "gitCommit": "", "gitTreeState": "",

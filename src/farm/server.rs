@@ -332,13 +332,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         let directory = Arc::new(Directory::default());
         let namespace = settings.namespace.clone();
         // Streams outlive the listener: the table must be kept until they end.
-        tokio::spawn(directory::feed(
-            client.clone(),
-            namespace,
-            directory.clone(),
-            readiness.clone(),
-            CancellationToken::new(),
-        ));
+        tokio::spawn(directory::feed(client.clone(), namespace, directory.clone(), readiness.clone()));
         let ask = match own_writer {
             Some(writer) => {
                 directory.set_source_key(own_source_key);

@@ -6,7 +6,6 @@
 
 mod follow;
 pub mod snapshots;
-mod store;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +16,7 @@ use bko_base::clock::Clock;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::availability::{self, FaultId, Step, owned_by_other_uid};
 use bko_farm_core::build::config::{Base, BaseError};
-use bko_farm_core::build::room;
+use bko_farm_core::build::{DAEMON_SELECTOR, room};
 use bko_farm_core::cached::{Cached, CachedClaim, CachedPod, CachedService, CachedSet, Metadata};
 use bko_farm_core::event_hints::EventHints;
 use bko_farm_core::health::{DaemonFault, DaemonState};
@@ -27,17 +26,28 @@ use bko_farm_core::recycle::Certificates;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::validate::Valid;
 use bko_runtime::lock;
+use bko_runtime::watches::{Cache, Source};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{self, ObjectRef};
 use kube::runtime::watcher::Event;
-use kube::{Client, ResourceExt};
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use kube::{Client, Resource, ResourceExt};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use follow::{PAGE, SHORT_PAGE, next};
-pub(crate) use store::{Store, Watch};
+/// Pods or StatefulSets in one page of a list. Their JSON is several times as long as that of other kinds.
+pub(crate) const SHORT_PAGE: u32 = 25;
+
+/// The daemons' objects of a kind. They outlive their watch, since requests that drain at shutdown still read them.
+pub(crate) fn of_daemons<K: Resource<DynamicType = ()>>() -> Source {
+    Source { labels: Some(DAEMON_SELECTOR.into()), outlives_watch: true, ..Source::of::<K>() }
+}
 
 /// The caches. Shared by all roles of a process.
 pub struct Caches {
@@ -47,11 +57,11 @@ pub struct Caches {
     namespace: String,
     writer: Mutex<Writer<BuildProject>>,
     projects: reflector::Store<BuildProject>,
-    sets: Store<CachedSet>,
-    services: Store<CachedService>,
-    pods: Store<CachedPod>,
-    budgets: Store<Cached>,
-    claims: Store<CachedClaim>,
+    sets: Cache<CachedSet>,
+    services: Cache<CachedService>,
+    pods: Cache<CachedPod>,
+    budgets: Cache<Cached>,
+    claims: Cache<CachedClaim>,
     /// How long a pod may wait where no node can ever take it.
     unschedulable: Duration,
     /// How long a volume may take to be made, attached or mounted.
@@ -89,11 +99,12 @@ impl Caches {
             faults: Mutex::default(),
             projects: writer.as_reader(),
             writer: Mutex::new(writer),
-            sets: Store::default(),
-            services: Store::default(),
-            pods: Store::default(),
-            budgets: Store::default(),
-            claims: Store::default(),
+            sets: Cache::new(Source { page_size: SHORT_PAGE, ..of_daemons::<StatefulSet>() }),
+            services: Cache::new(of_daemons::<Service>()),
+            pods: Cache::new(Source { page_size: SHORT_PAGE, ..of_daemons::<Pod>() }),
+            budgets: Cache::new(of_daemons::<PodDisruptionBudget>()),
+            // The claim of an adopted cache may lack our labels.
+            claims: Cache::new(Source { labels: None, ..of_daemons::<PersistentVolumeClaim>() }),
             waiters: Mutex::default(),
             triggers: Mutex::default(),
             last_deletion: AtomicU64::new(0),
@@ -107,14 +118,15 @@ impl Caches {
     /// Starts the watches; they end with `shutdown`.
     pub fn start(client: &Client, settings: &Settings, config_map: &str, shutdown: &CancellationToken) -> Arc<Self> {
         let view = Arc::new(Self::new(settings));
-        let (configured, first_look) = oneshot::channel();
-        tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
-        tokio::spawn(view.clone().fill(first_look));
-        tokio::spawn(view.clone().follow_projects(client.clone(), shutdown.clone()));
-        view.follow_daemons(client, shutdown);
-        tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
+        let spawn = |task: BoxFuture<'static, ()>| drop(tokio::spawn(shutdown.clone().run_until_cancelled_owned(task)));
+        let (has_base, has_daemons) = (CancellationToken::new(), CancellationToken::new());
+        spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), has_base.clone()).boxed());
+        spawn(view.clone().fill(has_base, has_daemons.clone()).boxed());
+        spawn(view.clone().follow_projects(client.clone()).boxed());
+        spawn(view.clone().follow_daemons(client.clone(), has_daemons).boxed());
+        spawn(view.clone().follow_events(client.clone()).boxed());
         if !settings.snapshots.class.is_empty() {
-            tokio::spawn(view.clone().follow_snapshots(client.clone(), shutdown.clone()));
+            spawn(view.clone().follow_snapshots(client.clone()).boxed());
         }
         view
     }
@@ -130,17 +142,9 @@ impl Caches {
         *self.filled.borrow()
     }
 
-    /// A store wakes only one waiter, so this task is the only one that waits on it.
-    async fn fill(self: Arc<Self>, base: oneshot::Receiver<()>) {
-        let _ = tokio::join!(
-            base,
-            self.projects.wait_until_ready(),
-            self.sets.wait_until_ready(),
-            self.services.wait_until_ready(),
-            self.pods.wait_until_ready(),
-            self.budgets.wait_until_ready(),
-            self.claims.wait_until_ready(),
-        );
+    /// The store of projects wakes only one waiter, so this task is the only one that waits on it.
+    async fn fill(self: Arc<Self>, has_base: CancellationToken, has_daemons: CancellationToken) {
+        let _ = tokio::join!(has_base.cancelled(), self.projects.wait_until_ready(), has_daemons.cancelled());
         self.filled.send_replace(true);
     }
 
@@ -156,22 +160,22 @@ impl Caches {
 
     /// The daemon's StatefulSet, if it is this project's.
     pub fn stateful_set(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<CachedSet>> {
-        own(&self.sets, key, project)
+        self.own(&self.sets, key, project)
     }
 
     /// The daemon's Service, if it is this project's.
     pub fn service(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<CachedService>> {
-        own(&self.services, key, project)
+        self.own(&self.services, key, project)
     }
 
     /// The daemon's pod.
     pub fn pod(&self, key: &ProjectKey) -> Option<Arc<CachedPod>> {
-        self.pods.get(&format!("{}-0", key.daemon()))
+        self.pods.get(&self.namespace, &format!("{}-0", key.daemon()))
     }
 
     /// The claim of the daemon's cache.
     pub fn claim(&self, key: &ProjectKey) -> Option<Arc<CachedClaim>> {
-        self.claims.get(&key.cache_claim())
+        self.claims.get(&self.namespace, &key.cache_claim())
     }
 
     /// All claims of the namespace.
@@ -191,7 +195,16 @@ impl Caches {
 
     /// The daemon's disruption budget, if it is this project's.
     pub fn budget(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<Cached>> {
-        own(&self.budgets, key, project)
+        self.own(&self.budgets, key, project)
+    }
+
+    /// The daemon's object in a cache. That of an earlier project of the same name is ignored: it is deleted with it.
+    fn own<T>(&self, cache: &Cache<T>, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<T>>
+    where
+        T: AsRef<Metadata> + Send + Sync + 'static,
+    {
+        let object = cache.get(&self.namespace, &key.daemon());
+        object.filter(|object| !owned_by_other_uid(T::as_ref(object), project.uid.as_deref()))
     }
 
     /// Awaits a request for a project, and stores the copy that it returns unless a newer one is known.
@@ -365,11 +378,6 @@ impl Caches {
     }
 }
 
-/// Ignores objects of an earlier project of the same name: they are deleted with it.
-fn own<T: AsRef<Metadata>>(store: &Store<T>, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<T>> {
-    store.get(&key.daemon()).filter(|object| !owned_by_other_uid(T::as_ref(object), project.uid.as_deref()))
-}
-
 /// Judges a fault by when it was first seen; another fault begins anew.
 fn first_seen(
     faults: &mut HashMap<String, (FaultId, Instant)>,
@@ -386,7 +394,7 @@ fn first_seen(
 }
 
 #[cfg(test)]
-mod ready_tests;
+pub(crate) mod ready_tests;
 
 #[cfg(test)]
 mod tests {

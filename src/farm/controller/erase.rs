@@ -13,13 +13,13 @@ use bko_farm_core::snapshot::Snapshot;
 use bko_farm_core::status_ops::Outcome;
 use bko_farm_core::validate::Valid;
 use bko_farm_core::volume;
+use bko_runtime::watches::PAGE;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams, Patch};
 use serde_json::json;
 
-use super::caches::PAGE;
 use super::discard::{COPIES, State};
 use super::metrics::DiscardLabels;
 use super::requests::{delete_params, is_missing, patch_params};

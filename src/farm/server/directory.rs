@@ -1,26 +1,22 @@
 //! Feeds the gateway's directory from watched Services, EndpointSlices and Pods.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bko_farm_core::availability;
-use bko_farm_core::build::DAEMON_SELECTOR;
 use bko_farm_core::cached::{Cached, CachedService, ContainerStatus};
 use bko_farm_core::names::DAEMON_PREFIX;
 use bko_runtime::admin::Readiness;
-use bko_runtime::watches::watch_all;
+use bko_runtime::watches::{self, Cache, Signal, Source};
+use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube::runtime::WatchStreamExt;
-use kube::runtime::watcher::{self, Event};
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use tokio_util::sync::CancellationToken;
 
-use crate::controller::caches::{PAGE, SHORT_PAGE, Store, Watch, next};
+use crate::controller::caches::{SHORT_PAGE, of_daemons};
 use crate::gateway::directory::{Backend, Directory};
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -47,48 +43,70 @@ struct Address {
     ip: String,
 }
 
-/// Tracks the daemons' pods, to end streams whose pod vanished without a reset. Endpoints cannot
-/// show that: they also disappear while a gate is closed.
-#[derive(Default)]
-struct Pods(Store<AddressedPod>);
+/// What is cached of an EndpointSlice.
+#[derive(Deserialize)]
+#[serde(from = "EndpointSlice")]
+struct Slice {
+    daemon: String,
+    backend: Backend,
+}
 
-impl Pods {
-    /// Applies an event. Returns the daemons that it concerns, and the daemon and address of every pod that has left
-    /// the API.
-    fn on(&self, event: Event<AddressedPod>) -> (Vec<String>, Vec<(String, IpAddr)>) {
-        let (mut changed, mut lost) = (Vec::new(), Vec::new());
-        for (old, new) in self.0.apply(event) {
-            let Some(pod) = new.as_ref().or(old.as_ref()) else { continue };
-            // Each daemon is a StatefulSet of one.
-            let daemon = pod.metadata.name.strip_suffix("-0").unwrap_or(&pod.metadata.name).to_owned();
-            if let Some(old) = old.filter(|old| new.is_none_or(|new| new.metadata.uid != old.metadata.uid)) {
-                lost.extend(old.status.ips().map(|ip| (daemon.clone(), ip)));
-            }
-            changed.push(daemon);
-        }
-        (changed, lost)
+impl From<EndpointSlice> for Slice {
+    fn from(slice: EndpointSlice) -> Self {
+        Self { daemon: slice.labels().get(SERVICE_NAME).cloned().unwrap_or_default(), backend: endpoints(&slice) }
     }
 }
 
 /// What is known so far: which daemons exist, and their slices and pods.
-#[derive(Default)]
 struct Table {
-    services: Store<CachedService>,
-    pods: Pods,
-    /// The endpoints of each slice, by daemon.
-    slices: HashMap<String, BTreeMap<String, Backend>>,
-    /// During a relist, the slices that it has not listed yet.
-    gone_slices: BTreeSet<(String, String)>,
+    namespace: String,
+    services: Cache<CachedService>,
+    slices: Cache<Slice>,
+    /// They show when a pod has vanished without a reset. Endpoints also disappear while a gate is closed.
+    pods: Cache<AddressedPod>,
 }
 
 impl Table {
+    /// An empty table. It calls `lose` with the daemon and each address of a pod that has left the API, and then `set`
+    /// with each daemon that may have changed.
+    fn new(
+        namespace: String,
+        set: impl Fn(&str, Option<Backend>) + Clone + Send + Sync + 'static,
+        lose: impl Fn(&str, IpAddr) + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        let table = Arc::new(Self {
+            namespace,
+            services: Cache::new(of_daemons::<Service>()),
+            slices: Cache::new(Source { index: Some(SERVICE_NAME), ..of_daemons::<EndpointSlice>() }),
+            pods: Cache::new(Source { page_size: SHORT_PAGE, ..of_daemons::<Pod>() }),
+        });
+        let update = move |table: &Self, daemon: &str| set(daemon, table.backend(daemon));
+        let (on_service, on_slice) = (update.clone(), update.clone());
+        table.services.subscribe(&table, move |table, old, new| {
+            new.or(old).iter().for_each(|service| on_service(table, &service.metadata.name));
+        });
+        table.slices.subscribe(&table, move |table, old, new| {
+            old.into_iter().chain(new).for_each(|slice| on_slice(table, &slice.daemon));
+        });
+        table.pods.subscribe(&table, move |table, old, new| {
+            let Some(pod) = new.or(old) else { return };
+            // Each daemon is a StatefulSet of one.
+            let daemon = pod.metadata.name.strip_suffix("-0").unwrap_or(&pod.metadata.name);
+            if let Some(old) = old.filter(|old| new.is_none_or(|new| new.metadata.uid != old.metadata.uid)) {
+                old.status.ips().for_each(|ip| lose(daemon, ip));
+            }
+            update(table, daemon);
+        });
+        table
+    }
+
     /// The daemon as the gateway should see it; `None` when it has no Service.
     fn backend(&self, daemon: &str) -> Option<Backend> {
-        self.services.get(daemon).filter(|_| daemon.starts_with(DAEMON_PREFIX)).map(|service| {
+        self.services.get(&self.namespace, daemon).filter(|_| daemon.starts_with(DAEMON_PREFIX)).map(|service| {
             let mut backend = Backend::default();
-            for slice in self.slices.get(daemon).into_iter().flat_map(BTreeMap::values) {
-                backend.ready.extend(&slice.ready);
-                backend.terminating.extend(&slice.terminating);
+            for slice in self.slices.indexed(&self.namespace, daemon) {
+                backend.ready.extend(&slice.backend.ready);
+                backend.terminating.extend(&slice.backend.terminating);
             }
             if backend.ready.is_empty() {
                 backend.ready = self.announced(&service).unwrap_or_default();
@@ -99,105 +117,31 @@ impl Table {
 
     /// The addresses of a daemon that serves before the kubelet has reported it.
     fn announced(&self, service: &CachedService) -> Option<Vec<SocketAddr>> {
-        let pod = self.pods.0.get(&format!("{}-0", service.metadata.name))?;
+        let pod = self.pods.get(&self.namespace, &format!("{}-0", service.metadata.name))?;
         let Some(IntOrString::Int(port)) = &service.spec.ports.first()?.target_port else { return None };
         let port = u16::try_from(*port).ok()?;
         let is_announced = availability::announces(service, &pod.metadata, &pod.status.containers);
         is_announced.then(|| pod.status.ips().map(|ip| SocketAddr::new(ip, port)).collect())
     }
-
-    fn remove_slice(&mut self, daemon: &str, name: &str) {
-        if let Some(slices) = self.slices.get_mut(daemon) {
-            slices.remove(name);
-            if slices.is_empty() {
-                self.slices.remove(daemon);
-            }
-        }
-    }
 }
 
-/// Keeps the directory until `shutdown`. Reports `directory` ready once both
-/// watches have been filled.
-pub async fn feed(
-    client: Client,
-    namespace: String,
-    directory: Arc<Directory>,
-    readiness: Readiness,
-    shutdown: CancellationToken,
-) {
+/// Keeps the directory until it is dropped. Reports `directory` ready once Services and slices have been listed.
+pub(super) async fn feed(client: Client, namespace: String, directory: Arc<Directory>, readiness: Readiness) {
     readiness.set("directory", false);
-    let config = |page| watcher::Config::default().labels(DAEMON_SELECTOR).page_size(page);
-    let mut services = Watch::start::<Service>(&client, &namespace, config(PAGE)).events;
-    let mut pods = Watch::start::<Pod>(&client, &namespace, config(SHORT_PAGE)).events;
-    let slices = Api::<EndpointSlice>::namespaced(client, &namespace);
-    let mut slices = Box::pin(watch_all(slices, config(PAGE)).default_backoff());
-    let mut table = Table::default();
-    let (mut have_services, mut have_slices) = (false, false);
-    loop {
-        let changed = tokio::select! {
-            event = next(&mut services, "Service", &shutdown) => match event {
-                Some(event) => {
-                    have_services |= matches!(event, Event::InitDone);
-                    on_service(&table, event)
-                }
-                None => return,
-            },
-            event = next(&mut slices, "EndpointSlice", &shutdown) => match event {
-                Some(event) => {
-                    have_slices |= matches!(event, Event::InitDone);
-                    on_slice(&mut table, event)
-                }
-                None => return,
-            },
-            event = next(&mut pods, "Pod", &shutdown) => match event {
-                Some(event) => {
-                    let (changed, lost) = table.pods.on(event);
-                    lost.iter().for_each(|(daemon, ip)| directory.lose(daemon, *ip));
-                    changed
-                }
-                None => return,
-            },
-        };
-        for daemon in changed {
-            directory.set(&daemon, table.backend(&daemon));
-        }
-        readiness.set("directory", have_services && have_slices);
-    }
-}
-
-fn on_service(table: &Table, event: Event<CachedService>) -> Vec<String> {
-    table.services.apply(event).into_iter().filter_map(|(old, new)| Some(new.or(old)?.metadata.name.clone())).collect()
-}
-
-fn daemon_of(slice: &EndpointSlice) -> String {
-    slice.labels().get(SERVICE_NAME).cloned().unwrap_or_default()
-}
-
-fn on_slice(table: &mut Table, event: Event<EndpointSlice>) -> Vec<String> {
-    match event {
-        Event::Apply(slice) | Event::InitApply(slice) => {
-            let daemon = daemon_of(&slice);
-            table.gone_slices.remove(&(daemon.clone(), slice.name_any()));
-            table.slices.entry(daemon.clone()).or_default().insert(slice.name_any(), endpoints(&slice));
-            vec![daemon]
-        }
-        Event::Delete(slice) => {
-            table.remove_slice(&daemon_of(&slice), &slice.name_any());
-            vec![daemon_of(&slice)]
-        }
-        Event::Init => {
-            let all = table.slices.iter().flat_map(|(daemon, s)| s.keys().map(|name| (daemon.clone(), name.clone())));
-            table.gone_slices = all.collect();
-            Vec::new()
-        }
-        Event::InitDone => {
-            let gone = std::mem::take(&mut table.gone_slices);
-            for (daemon, name) in &gone {
-                table.remove_slice(daemon, name);
+    let lives = directory.clone();
+    let set = move |daemon: &str, backend: Option<Backend>| directory.set(daemon, backend);
+    let table = Table::new(namespace, set, move |daemon, ip| lives.lose(daemon, ip));
+    let namespace = Some(table.namespace.as_str());
+    let mut listed =
+        watches::merge(vec![table.services.watch(&client, namespace), table.slices.watch(&client, namespace)]);
+    let report = async {
+        while let Some(signal) = listed.next().await {
+            if signal == Signal::Filled {
+                readiness.set("directory", true);
             }
-            gone.into_iter().map(|(daemon, _)| daemon).collect()
         }
-    }
+    };
+    futures::join!(report, watches::follow(table.pods.watch(&client, namespace)));
 }
 
 fn port_of(slice: &EndpointSlice) -> Option<u16> {
@@ -226,21 +170,44 @@ fn endpoints(slice: &EndpointSlice) -> Backend {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Mutex;
+
     use bko_farm_core::build::{GATE, SERVING_POD};
+    use bko_runtime::lock;
+    use kube::core::DynamicObject;
+    use kube::runtime::watcher::Event;
     use serde_json::json;
 
     use super::*;
+    use crate::controller::caches::ready_tests::{NAMESPACE, feed, versioned};
 
-    fn service(name: &str) -> CachedService {
-        bko_base::json::from_value(&json!({"metadata": {"name": name}})).unwrap()
+    /// What a table has passed on to its directory.
+    #[derive(Default)]
+    struct Reported {
+        backends: BTreeMap<String, Option<Backend>>,
+        lost: Vec<String>,
     }
 
-    fn slice(name: &str, daemon: &str, endpoints: serde_json::Value) -> EndpointSlice {
-        bko_base::json::from_value(&json!({
+    fn table() -> (Arc<Table>, Arc<Mutex<Reported>>) {
+        let reported = Arc::<Mutex<Reported>>::default();
+        let (backends, lost) = (reported.clone(), reported.clone());
+        let set = move |daemon: &str, backend: Option<Backend>| {
+            _ = lock(&backends).backends.insert(daemon.to_owned(), backend)
+        };
+        let lose = move |daemon: &str, ip: IpAddr| lock(&lost).lost.push(format!("{daemon} {ip}"));
+        (Table::new(NAMESPACE.into(), set, lose), reported)
+    }
+
+    fn service(name: &str) -> DynamicObject {
+        versioned(json!({"metadata": {"name": name}}))
+    }
+
+    fn slice(name: &str, daemon: &str, endpoints: serde_json::Value) -> DynamicObject {
+        versioned(json!({
             "metadata": {"name": name, "labels": {SERVICE_NAME: daemon}},
             "addressType": "IPv4", "ports": [{"port": 1234}], "endpoints": endpoints,
         }))
-        .unwrap()
     }
 
     fn address(text: &str) -> Vec<SocketAddr> {
@@ -249,37 +216,38 @@ mod tests {
 
     #[test]
     fn ready_and_terminating_endpoints_are_told_apart() {
-        let mut table = Table::default();
-        on_service(&table, Event::Apply(service("buildkitd-p1")));
+        let (table, reported) = table();
+        feed(&table.services, vec![Event::Apply(service("buildkitd-p1"))]);
         let endpoints = json!([
             {"addresses": ["10.0.0.1"], "conditions": {"ready": true, "serving": true, "terminating": false}},
             {"addresses": ["10.0.0.2"], "conditions": {"ready": false, "serving": true, "terminating": true}},
             {"addresses": ["10.0.0.3"], "conditions": {"ready": false, "serving": false, "terminating": false}},
             {"addresses": ["10.0.0.4"], "conditions": {"ready": false, "serving": false, "terminating": true}},
         ]);
-        assert_eq!(on_slice(&mut table, Event::Apply(slice("s", "buildkitd-p1", endpoints))), ["buildkitd-p1"]);
-        let backend = table.backend("buildkitd-p1").unwrap();
+        feed(&table.slices, vec![Event::Apply(slice("s", "buildkitd-p1", endpoints))]);
+        let backend = lock(&reported).backends["buildkitd-p1"].clone().unwrap();
         assert_eq!((backend.ready, backend.terminating), (address("10.0.0.1:1234"), address("10.0.0.2:1234")));
         assert_eq!(table.backend("buildkitd-p2"), None);
     }
 
-    fn pod(name: &str, uid: &str, ip: &str) -> AddressedPod {
-        bko_base::json::from_value(&json!({"metadata": {"name": name, "uid": uid}, "status": {"podIPs": [{"ip": ip}]}}))
-            .unwrap()
+    fn pod(name: &str, uid: &str, ip: &str) -> DynamicObject {
+        versioned(json!({"metadata": {"name": name, "uid": uid}, "status": {"podIPs": [{"ip": ip}]}}))
     }
 
     #[test]
     fn a_pod_is_lost_when_its_uid_has_left_the_api() {
-        let pods = Pods::default();
-        let on = |event| pods.on(event).1;
-        let lost = |daemon: &str, ip: &str| vec![(daemon.to_owned(), ip.parse::<IpAddr>().unwrap())];
+        let (table, reported) = table();
+        let on = |event| {
+            feed(&table.pods, vec![event]);
+            std::mem::take(&mut lock(&reported).lost)
+        };
         assert!(on(Event::Apply(pod("buildkitd-p1-0", "a", "10.0.0.1"))).is_empty());
         assert!(on(Event::Apply(pod("buildkitd-p2-0", "b", "10.0.0.2"))).is_empty());
         assert!(on(Event::Apply(pod("buildkitd-p1-0", "a", "10.0.0.1"))).is_empty(), "it only changed");
-        assert_eq!(on(Event::Apply(pod("buildkitd-p1-0", "c", "10.0.0.3"))), lost("buildkitd-p1", "10.0.0.1"));
-        assert_eq!(on(Event::Delete(pod("buildkitd-p1-0", "c", "10.0.0.3"))), lost("buildkitd-p1", "10.0.0.3"));
+        assert_eq!(on(Event::Apply(pod("buildkitd-p1-0", "c", "10.0.0.3"))), ["buildkitd-p1 10.0.0.1"]);
+        assert_eq!(on(Event::Delete(pod("buildkitd-p1-0", "c", "10.0.0.3"))), ["buildkitd-p1 10.0.0.3"]);
         assert!(on(Event::Init).is_empty());
-        assert_eq!(on(Event::InitDone), lost("buildkitd-p2", "10.0.0.2"), "a relist leaves it out");
+        assert_eq!(on(Event::InitDone), ["buildkitd-p2 10.0.0.2"], "a relist leaves it out");
     }
 
     #[test]
@@ -304,30 +272,26 @@ mod tests {
                 },
             });
             *all.pointer_mut(pointer).unwrap() = value;
-            let table = Table::default();
-            let pod: AddressedPod = bko_base::json::from_value(&all["pod"]).unwrap();
-            on_service(&table, Event::Apply(bko_base::json::from_value(&all["service"]).unwrap()));
-            assert_eq!(table.pods.on(Event::Apply(pod.clone())).0, ["buildkitd-p1"]);
-            assert_eq!(table.backend("buildkitd-p1").unwrap().ready, ready, "{pointer}");
-            assert_eq!(table.pods.on(Event::Delete(pod)).0, ["buildkitd-p1"]);
-            assert_eq!(table.backend("buildkitd-p1"), Some(Backend::default()));
+            let ((table, reported), pod) = (table(), versioned(all["pod"].take()));
+            feed(&table.services, vec![Event::Apply(versioned(all["service"].take()))]);
+            feed(&table.pods, vec![Event::Apply(pod.clone())]);
+            assert_eq!(lock(&reported).backends["buildkitd-p1"].clone().unwrap().ready, ready, "{pointer}");
+            feed(&table.pods, vec![Event::Delete(pod)]);
+            assert_eq!(lock(&reported).backends["buildkitd-p1"], Some(Backend::default()));
         }
     }
 
     #[test]
     fn what_a_relist_leaves_out_has_gone() {
-        let mut table = Table::default();
+        let (table, reported) = table();
         let ready = json!([{"addresses": ["10.0.0.1"], "conditions": {"ready": true}}]);
         for daemon in ["buildkitd-p1", "buildkitd-p2"] {
-            on_service(&table, Event::Apply(service(daemon)));
-            on_slice(&mut table, Event::Apply(slice(daemon, daemon, ready.clone())));
+            feed(&table.services, vec![Event::Apply(service(daemon))]);
+            feed(&table.slices, vec![Event::Apply(slice(daemon, daemon, ready.clone()))]);
         }
-        on_service(&table, Event::Init);
-        on_service(&table, Event::InitApply(service("buildkitd-p1")));
-        assert_eq!(on_service(&table, Event::InitDone), ["buildkitd-p2"]);
-        on_slice(&mut table, Event::Init);
-        assert_eq!(on_slice(&mut table, Event::InitDone).len(), 2);
-        assert_eq!(table.backend("buildkitd-p1"), Some(Backend::default()));
-        assert_eq!(table.backend("buildkitd-p2"), None);
+        feed(&table.services, vec![Event::Init, Event::InitApply(service("buildkitd-p1")), Event::InitDone]);
+        assert_eq!(lock(&reported).backends["buildkitd-p2"], None);
+        feed(&table.slices, vec![Event::Init, Event::InitDone]);
+        assert_eq!(Vec::from_iter(lock(&reported).backends.values().cloned()), [Some(Backend::default()), None]);
     }
 }

@@ -10,6 +10,7 @@ mod lookout;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
 
@@ -24,13 +25,15 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub use self::changes::changes;
-pub use self::events::{Events, watch_all, watch_object, watch_path};
+use self::events::watch_path;
+pub use self::events::{Events, retrying, watch_all, watch_object};
 pub use self::lookout::Lookout;
 use crate::lock;
 use crate::queue::{Key, Queue};
 
-/// Objects in one page of a list. A page is parsed whole, and the allocator keeps that memory.
-const PAGE: u32 = 100;
+/// Objects in one page of a list. Small pages cost the API server more. Large ones cost memory: a page is parsed whole,
+/// and the allocator keeps what that took.
+pub const PAGE: u32 = 100;
 
 /// An object of which only the metadata is watched.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -54,6 +57,10 @@ pub struct Source {
     pub metadata_only: bool,
     /// Drops what is not to be kept. By default that is `managedFields`.
     pub trim: fn(&mut ObjectMeta),
+    /// Objects in one page of a list.
+    pub page_size: u32,
+    /// Whether the objects stay in the cache when their watch is dropped.
+    pub outlives_watch: bool,
 }
 
 impl Source {
@@ -65,7 +72,30 @@ impl Source {
     /// All objects of a kind that has no Rust type, whole.
     pub fn new(resource: ApiResource) -> Self {
         let trim = |metadata: &mut ObjectMeta| metadata.managed_fields = None;
-        Self { resource, labels: None, name: None, index: None, metadata_only: false, trim }
+        Self {
+            resource,
+            labels: None,
+            name: None,
+            index: None,
+            metadata_only: false,
+            trim,
+            page_size: PAGE,
+            outlives_watch: false,
+        }
+    }
+
+    /// The events of a watch of these objects, with a pause after each error.
+    fn events(&self, client: Client, namespace: Option<&str>) -> Events<DynamicObject> {
+        let Self { resource, labels, name, metadata_only, page_size, .. } = self;
+        let (label_selector, field_selector) = (labels.clone(), name.map(|name| format!("metadata.name={name}")));
+        let config =
+            watcher::Config { label_selector, field_selector, ..watcher::Config::default() }.page_size(*page_size);
+        let events: Events<DynamicObject> = match (metadata_only, namespace) {
+            (false, _) => watch_path(client, DynamicObject::url_path(resource, namespace), config),
+            (true, None) => watcher(Api::all_with(client, resource), config).map_ok(widen).boxed(),
+            (true, Some(name)) => watcher(Api::namespaced_with(client, name, resource), config).map_ok(widen).boxed(),
+        };
+        events.default_backoff().boxed()
     }
 }
 
@@ -78,7 +108,8 @@ pub enum Signal {
     Forbidden,
 }
 
-/// A watch. It runs while it is polled. When it is dropped, its objects leave the cache unannounced.
+/// A watch. It runs while it is polled. When it is dropped, its objects leave the cache unannounced, unless
+/// [`Source::outlives_watch`] is set.
 pub type Watch = BoxStream<'static, Signal>;
 
 /// Several watches as one, which is filled when all of them are.
@@ -120,7 +151,12 @@ impl<K: DeserializeOwned + Send + Sync + 'static> Cache<K> {
 impl<K: Send + Sync + 'static> Cache<K> {
     /// Watches one namespace, or the whole cluster. Watches of one cache must not overlap.
     pub fn watch(&self, client: &Client, namespace: Option<&str>) -> Watch {
-        Writer::start(&self.shared, client.clone(), namespace)
+        self.watch_events(self.shared.source.events(client.clone(), namespace), namespace)
+    }
+
+    /// Keeps the objects of one namespace, or of the whole cluster, as these events describe them.
+    pub fn watch_events(&self, events: Events<DynamicObject>, namespace: Option<&str>) -> Watch {
+        Writer::start(&self.shared, events, namespace)
     }
 
     /// One object. The namespace is empty for a kind without one.
@@ -197,8 +233,8 @@ struct Namespace {
 #[derive(Clone)]
 struct Entry {
     object: Arc<Object>,
-    /// UID and resource version.
-    version: (Option<String>, Option<String>),
+    /// A hash of the UID and the resource version, which as texts would be larger than some objects.
+    version: u64,
     label: Option<String>,
 }
 
@@ -225,7 +261,8 @@ impl Namespace {
 impl Shared {
     fn read(&self, DynamicObject { mut metadata, mut data, .. }: DynamicObject) -> (Key, Option<Entry>) {
         let key = Key::of(&metadata);
-        let version = (metadata.uid.clone(), metadata.resource_version.clone());
+        let version =
+            BuildHasherDefault::<DefaultHasher>::default().hash_one((&metadata.uid, &metadata.resource_version));
         let known = lock(&self.namespaces).get(&key.namespace).and_then(|held| held.objects.get(&key.name).cloned());
         if let Some(known) = known.filter(|known| known.version == version) {
             return (key, Some(known));
@@ -255,7 +292,7 @@ impl Shared {
             if held.objects.is_empty() {
                 namespaces.remove(&namespace);
             }
-            if old.as_ref().map(|old| &old.version) != new.as_ref().map(|new| &new.version) {
+            if old.as_ref().map(|old| old.version) != new.as_ref().map(|new| new.version) {
                 changed.push((old.map(|old| old.object), new.map(|new| new.object)));
             }
         }
@@ -277,19 +314,10 @@ struct Writer {
 }
 
 impl Writer {
-    fn start(shared: &Arc<Shared>, client: Client, namespace: Option<&str>) -> Watch {
-        let Source { resource, labels, metadata_only, .. } = &shared.source;
-        let (label_selector, field_selector) =
-            (labels.clone(), shared.source.name.map(|name| format!("metadata.name={name}")));
-        let config = watcher::Config { label_selector, field_selector, ..watcher::Config::default().page_size(PAGE) };
-        let events: Events<DynamicObject> = match (metadata_only, namespace) {
-            (false, _) => watch_path(client, DynamicObject::url_path(resource, namespace), config),
-            (true, None) => watcher(Api::all_with(client, resource), config).map_ok(widen).boxed(),
-            (true, Some(name)) => watcher(Api::namespaced_with(client, name, resource), config).map_ok(widen).boxed(),
-        };
+    fn start(shared: &Arc<Shared>, events: Events<DynamicObject>, namespace: Option<&str>) -> Watch {
         let namespace = namespace.map(str::to_owned);
         let mut writer = Self { shared: Arc::clone(shared), namespace, listed: BTreeMap::new(), is_filled: false };
-        events.default_backoff().filter_map(move |event| future::ready(writer.take(event))).boxed()
+        events.filter_map(move |event| future::ready(writer.take(event))).boxed()
     }
 
     fn take(&mut self, event: Result<Event<DynamicObject>, watcher::Error>) -> Option<Signal> {
@@ -334,7 +362,9 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        lock(&self.shared.namespaces).retain(|namespace, _| !self.covers(namespace));
+        if !self.shared.source.outlives_watch {
+            lock(&self.shared.namespaces).retain(|namespace, _| !self.covers(namespace));
+        }
     }
 }
 

@@ -254,11 +254,12 @@ async fn listing(daemon: SocketAddr) -> SocketAddr {
         "metadata": {"name": "full", "labels": {"kubernetes.io/service-name": "buildkitd-full"}},
         "addressType": "IPv4", "endpoints": [{"addresses": [daemon.ip()]}], "ports": [{"port": daemon.port()}],
     });
-    let list = |item: serde_json::Value| {
+    let list = |mut item: serde_json::Value| {
         axum::routing::get(move |uri: axum::http::Uri| async move {
             if uri.query().is_some_and(|query| query.contains("watch=true")) {
                 std::future::pending::<()>().await;
             }
+            item["metadata"]["namespace"] = uri.path().rsplit('/').nth(1).into();
             axum::Json(serde_json::json!({"metadata": {"resourceVersion": "1"}, "items": [item]}))
         })
     };

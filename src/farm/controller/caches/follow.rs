@@ -5,31 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bko_farm_core::api::BuildProject;
-use bko_farm_core::build::DAEMON_SELECTOR;
 use bko_farm_core::build::config::Base;
 use bko_farm_core::cached::{Cached, CachedSet, Metadata};
 use bko_farm_core::event_hints::{self, EventHint};
 use bko_farm_core::volume::key_of_claim;
 use bko_runtime::lock;
-use bko_runtime::watches::{watch_all, watch_object};
+use bko_runtime::watches::{self, Cache, PAGE, Signal, Watch, retrying, watch_all, watch_object};
 use futures::StreamExt;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Event as ClusterEvent, PersistentVolumeClaim, Pod, Service};
-use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::runtime::WatchStreamExt;
+use k8s_openapi::api::core::v1::{ConfigMap, Event as ClusterEvent};
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::Caches;
-use super::store::{Store, Watch};
-
-/// Objects in one page of a list. Small pages cost the API server more. Large ones cost memory: a page
-/// is parsed whole, and the allocator keeps what that took.
-pub(crate) const PAGE: u32 = 100;
-/// The same for pods and StatefulSets, whose JSON is several times as long.
-pub(crate) const SHORT_PAGE: u32 = 25;
 
 /// A list of projects that is under way.
 #[derive(Default)]
@@ -41,32 +29,13 @@ pub(super) struct Listing {
 }
 
 impl Caches {
-    pub(super) async fn follow_base(
-        self: Arc<Self>,
-        client: Client,
-        name: String,
-        first_look: oneshot::Sender<()>,
-        shutdown: CancellationToken,
-    ) {
+    /// Cancels `has_base` when the ConfigMap has been read, or is known to be missing.
+    pub(super) async fn follow_base(self: Arc<Self>, client: Client, name: String, has_base: CancellationToken) {
         let api = Api::<ConfigMap>::namespaced(client, &self.namespace);
-        let mut changes = Box::pin(watch_object(api, &name).default_backoff());
-        let mut first_look = Some(first_look);
-        while let Some(Some(change)) = shutdown.run_until_cancelled(changes.next()).await {
-            match change {
-                Ok(map) => self.take_base(&name, map.and_then(|map| map.data).unwrap_or_default()),
-                Err(error) => {
-                    tracing::warn!(
-                        object.kind = "ConfigMap",
-                        object.name = name,
-                        error = bko_runtime::reason::of_watch(&error),
-                        "watch failed, trying again"
-                    );
-                    continue;
-                }
-            }
-            if let Some(first_look) = first_look.take() {
-                let _ = first_look.send(());
-            }
+        let mut changes = retrying(watch_object(api, &name), "ConfigMap");
+        while let Some(map) = changes.next().await {
+            self.take_base(&name, map.and_then(|map| map.data).unwrap_or_default());
+            has_base.cancel();
             self.keys().iter().for_each(|key| self.notify(key));
         }
     }
@@ -90,13 +59,15 @@ impl Caches {
         }
     }
 
-    pub(super) async fn follow_projects(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
+    /// Projects are not kept in a [`Cache`]: answers to writes update them too, and one that cannot be decoded must not
+    /// count as deleted, or its volume would be swept.
+    pub(super) async fn follow_projects(self: Arc<Self>, client: Client) {
         let api = Api::<BuildProject>::namespaced(client, &self.namespace);
-        let events = watch_all(api, watcher::Config::default().page_size(PAGE)).default_backoff();
-        let mut events = Box::pin(events.modify(|project| project.metadata.managed_fields = None));
+        let events = retrying(watch_all(api, watcher::Config::default().page_size(PAGE)), "BuildProject");
+        let mut events = events.map(|event| event.modify(|project| project.metadata.managed_fields = None));
         let all = || self.projects.state().into_iter().map(|project| project.name_any());
         let mut listing = Listing::default();
-        while let Some(event) = next(&mut events, "BuildProject", &shutdown).await {
+        while let Some(event) = events.next().await {
             // The store shows a list only when it is complete.
             let listed = matches!(event, Event::InitDone);
             let mut changed: BTreeSet<_> = match &event {
@@ -158,11 +129,11 @@ impl Caches {
     }
 
     /// Without permission to read Events only some reasons are missing.
-    pub(super) async fn follow_events(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
+    pub(super) async fn follow_events(self: Arc<Self>, client: Client) {
         let api = Api::<ClusterEvent>::namespaced(client, &self.namespace);
         let config = watcher::Config::default().fields(event_hints::SELECTOR).page_size(PAGE);
-        let mut events = Box::pin(watch_all(api, config).default_backoff());
-        while let Some(event) = next(&mut events, "Event", &shutdown).await {
+        let mut events = retrying(watch_all(api, config), "Event");
+        while let Some(event) = events.next().await {
             let (Event::Apply(said) | Event::InitApply(said) | Event::Delete(said)) = &event else { continue };
             let Some((key, sign)) = EventHint::read(said) else { continue };
             let news = {
@@ -181,49 +152,37 @@ impl Caches {
         }
     }
 
-    pub(super) fn follow_daemons(self: &Arc<Self>, client: &Client, shutdown: &CancellationToken) {
-        let namespace = &self.namespace;
-        let labelled = |page| watcher::Config::default().labels(DAEMON_SELECTOR).page_size(page);
-        let sets = Watch::start::<StatefulSet>(client, namespace, labelled(SHORT_PAGE));
-        self.follow(sets, |view| &view.sets, is_news_of_set, shutdown);
-        let services = Watch::start::<Service>(client, namespace, labelled(PAGE));
-        self.follow(services, |view| &view.services, differs, shutdown);
-        let pods = Watch::start::<Pod>(client, namespace, labelled(SHORT_PAGE));
-        self.follow(pods, |view| &view.pods, differs, shutdown);
-        let budgets = Watch::start::<PodDisruptionBudget>(client, namespace, labelled(PAGE));
-        self.follow(budgets, |view| &view.budgets, differs, shutdown);
-        // The claim of an adopted cache may lack our labels.
-        let all = watcher::Config::default().page_size(PAGE);
-        let claims = Watch::start::<PersistentVolumeClaim>(client, namespace, all);
-        // A claim is patched with its cached version, so even a new version is news.
-        self.follow(claims, |view| &view.claims, |_, _| true, shutdown);
+    /// Cancels `has_daemons` when the objects of all five kinds have been listed.
+    pub(super) async fn follow_daemons(self: Arc<Self>, client: Client, has_daemons: CancellationToken) {
+        let mut watch = watches::merge(vec![
+            self.watch(&client, &self.sets, is_news_of_set),
+            self.watch(&client, &self.services, differs),
+            self.watch(&client, &self.pods, differs),
+            self.watch(&client, &self.budgets, differs),
+            // A claim is patched with its cached version, so even a new version is news.
+            self.watch(&client, &self.claims, |_, _| true),
+        ]);
+        while let Some(signal) = watch.next().await {
+            if signal == Signal::Filled {
+                has_daemons.cancel();
+            }
+        }
     }
 
-    fn follow<T>(
-        self: &Arc<Self>,
-        mut watch: Watch<T>,
-        store: fn(&Self) -> &Store<T>,
-        is_news: fn(&T, &T) -> bool,
-        shutdown: &CancellationToken,
-    ) where
+    /// Watches one kind, and notifies the project of each object that appears, disappears or has news.
+    fn watch<T>(self: &Arc<Self>, client: &Client, cache: &Cache<T>, is_news: fn(&T, &T) -> bool) -> Watch
+    where
         T: AsRef<Metadata> + Send + Sync + 'static,
     {
-        let (view, shutdown) = (self.clone(), shutdown.clone());
-        tokio::spawn(async move {
-            while let Some(event) = next(&mut watch.events, &watch.kind, &shutdown).await {
-                for change in store(&view).apply(event) {
-                    let object = match change {
-                        (Some(old), Some(new)) if !is_news(&old, &new) => continue,
-                        (_, Some(object)) | (Some(object), None) => object,
-                        (None, None) => continue,
-                    };
-                    let Metadata { labels, name, .. } = T::as_ref(&object);
-                    if let Some(key) = labels.project_key.as_deref().or_else(|| key_of_claim(name)) {
-                        view.notify(key);
-                    }
-                }
+        cache.subscribe(self, move |view, old, new| {
+            let Some(Metadata { labels, name, .. }) = new.or(old).map(T::as_ref) else { return };
+            if old.zip(new).is_none_or(|(old, new)| is_news(old, new))
+                && let Some(key) = labels.project_key.as_deref().or_else(|| key_of_claim(name))
+            {
+                view.notify(key);
             }
         });
+        cache.watch(client, Some(&self.namespace))
     }
 }
 
@@ -240,29 +199,6 @@ where
 /// At zero, a pass asks the API server whether the pod is gone, which the cached fields do not show.
 fn is_news_of_set(old: &CachedSet, new: &CachedSet) -> bool {
     !new.asks_for_pod() || differs(old, new)
-}
-
-/// The next event of a watch; failures are logged and waited out.
-pub(crate) async fn next<K>(
-    events: &mut (impl futures::Stream<Item = Result<Event<K>, watcher::Error>> + Unpin),
-    kind: &str,
-    shutdown: &CancellationToken,
-) -> Option<Event<K>> {
-    loop {
-        let event = tokio::select! {
-            biased;
-            () = shutdown.cancelled() => return None,
-            event = events.next() => event?,
-        };
-        match event {
-            Ok(event) => return Some(event),
-            Err(error) => tracing::warn!(
-                object.kind = kind,
-                error = bko_runtime::reason::of_watch(&error),
-                "watch failed, trying again"
-            ),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,25 +1,40 @@
 //! When a daemon takes builds, and which copy of a project decides that.
 
 use bko_farm_core::build;
-use serde::de::DeserializeOwned;
+use futures::{StreamExt as _, stream};
+use kube::core::DynamicObject;
 use serde_json::{Value, json};
 
 use super::*;
 use crate::fixture::project;
 
 const KEY: &str = "forkp41bd34a2227aca39";
-const NAMESPACE: &str = "builds";
+pub(crate) const NAMESPACE: &str = "builds";
+
+/// An object of [`NAMESPACE`], in a version that no other has.
+pub(crate) fn versioned(mut object: Value) -> DynamicObject {
+    static VERSION: AtomicU64 = AtomicU64::new(1);
+    object["metadata"]["resourceVersion"] = VERSION.fetch_add(1, Ordering::Relaxed).to_string().into();
+    object["metadata"]["namespace"] = NAMESPACE.into();
+    bko_base::json::from_value(&object).unwrap()
+}
+
+/// Passes events to a cache, as a watch would.
+pub(crate) fn feed<K: Send + Sync + 'static>(cache: &Cache<K>, events: Vec<Event<DynamicObject>>) {
+    let events = stream::iter(events).map(Ok).boxed();
+    cache.watch_events(events, Some(NAMESPACE)).count().now_or_never().unwrap();
+}
 
 /// A view whose caches are filled by hand.
 struct Filled {
     view: Caches,
 }
 
-fn object<K: DeserializeOwned>(name: &str, owner: &str, mut value: Value) -> K {
+fn object(name: &str, owner: &str, mut value: Value) -> DynamicObject {
     let owner = json!([{"apiVersion": "v1", "kind": "Owner", "name": KEY, "uid": owner, "controller": true}]);
-    value["metadata"] = json!({"name": name, "namespace": NAMESPACE, "uid": format!("{name} of {owner}"),
+    value["metadata"] = json!({"name": name, "uid": format!("{name} of {owner}"),
         "labels": {"controller-revision-hash": "r"}, "generation": 1, "ownerReferences": owner});
-    bko_base::json::from_value(&value).unwrap()
+    versioned(value)
 }
 
 impl Filled {
@@ -35,21 +50,21 @@ impl Filled {
     fn set(&mut self, owner: &str) -> String {
         let value = json!({"spec": {"replicas": 1, "selector": {}, "serviceName": "s", "template": {}},
             "status": {"replicas": 1, "observedGeneration": 1, "updateRevision": "r"}});
-        let set: CachedSet = object(&daemon().daemon(), owner, value);
+        let set = object(&daemon().daemon(), owner, value);
         let uid = set.metadata.uid.clone().unwrap();
-        self.view.sets.apply(Event::Apply(set));
+        feed(&self.view.sets, vec![Event::Apply(set)]);
         uid
     }
 
     fn service(&mut self, owner: &str, selector: Value) {
         let service = object(&daemon().daemon(), owner, json!({"spec": {"selector": selector}}));
-        self.view.services.apply(Event::Apply(service));
+        feed(&self.view.services, vec![Event::Apply(service)]);
     }
 
     fn pod(&mut self, owner: &str) {
         let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
         let pod = object(&format!("{}-0", daemon().daemon()), owner, json!({"status": ready}));
-        self.view.pods.apply(Event::Apply(pod));
+        feed(&self.view.pods, vec![Event::Apply(pod)]);
     }
 
     fn waits_for(&self, what: &str) -> bool {

@@ -6,13 +6,12 @@ use std::sync::{Arc, MutexGuard};
 
 use bko_farm_core::snapshot::{Snapshot, object};
 use bko_runtime::lock;
-use bko_runtime::watches::watch_all;
+use bko_runtime::watches::{PAGE, watch_all};
 use futures::StreamExt;
 use kube::api::DynamicObject;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client};
-use tokio_util::sync::CancellationToken;
 
 use super::Caches;
 
@@ -46,11 +45,11 @@ impl Caches {
         lock(&self.snapshots)
     }
 
-    pub(super) async fn follow_snapshots(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
+    pub(super) async fn follow_snapshots(self: Arc<Self>, client: Client) {
         let api = Api::<DynamicObject>::namespaced_with(client, &self.namespace, &object::resource());
-        let watch = || Box::pin(watch_all(api.clone(), watcher::Config::default().page_size(100)).default_backoff());
+        let watch = || Box::pin(watch_all(api.clone(), watcher::Config::default().page_size(PAGE)).default_backoff());
         let (mut events, mut listed) = (watch(), ByKey::new());
-        while let Some(Some(event)) = shutdown.run_until_cancelled(events.next()).await {
+        while let Some(event) = events.next().await {
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(object)) => drop(store(&mut listed, &object, true)),

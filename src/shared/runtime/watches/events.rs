@@ -12,6 +12,7 @@ use std::task::{Poll, ready};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, future};
 use kube::core::{DynamicResourceScope, ObjectMeta};
+use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{Config, Error, Event, watcher};
 use kube::{Api, Client, Resource};
 use serde::de::{DeserializeOwned, Error as _};
@@ -50,8 +51,23 @@ pub fn watch_object<K: Resource + DeserializeOwned + Send + 'static>(
     events.filter_map(move |event| future::ready(event.map(&mut state).transpose())).boxed()
 }
 
+/// The events of a watch of this kind. Each error is logged, and followed by a pause.
+pub fn retrying<T: Send + 'static>(
+    events: BoxStream<'static, Result<T, Error>>,
+    kind: &'static str,
+) -> BoxStream<'static, T> {
+    let log = move |error: Error| {
+        tracing::warn!(object.kind = kind, error = crate::reason::of_watch(&error), "watch failed, trying again");
+    };
+    events.default_backoff().filter_map(move |event| future::ready(event.map_err(log).ok())).boxed()
+}
+
 /// Watches the collection at a path such as `/api/v1/pods`, and decodes each object as a `T`.
-pub fn watch_path<T: DeserializeOwned + Send + 'static>(client: Client, path: String, config: Config) -> Events<T> {
+pub(super) fn watch_path<T: DeserializeOwned + Send + 'static>(
+    client: Client,
+    path: String,
+    config: Config,
+) -> Events<T> {
     let mut watch = RawWatch::start(client, path, config);
     let events = stream::poll_fn(move |context| {
         let event = ready!(watch.events.poll_next_unpin(context));

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bko_apps_core::api::App;
 use bko_apps_core::reconcile::{self, Observed, Plan, Question, Settings};
 use bko_base::names::RESTORING;
+use bko_runtime::controller::PassError;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next};
 use bko_runtime::requests::Error;
@@ -50,6 +51,15 @@ impl From<Error> for Stop {
     }
 }
 
+impl From<Stop> for PassError {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Failed(error) | Stop::Refused { message: error, .. } => Self::Failed(error),
+            Stop::Conflict | Stop::Denied => Self::Conflict,
+        }
+    }
+}
+
 struct Pass<'a> {
     context: &'a Context,
     key: &'a Key,
@@ -60,7 +70,7 @@ struct Pass<'a> {
     reading: Option<Reading>,
 }
 
-pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
+pub(crate) async fn run(context: Arc<Context>, key: Key) -> Result<Next, PassError> {
     let reading = context.readings.take(&key);
     let app = match &reading {
         Some(reading) => Ok(Some(reading.observed.app.clone())),
@@ -68,11 +78,11 @@ pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
     };
     let next = match app {
         // The annotation's removal comes through the watch.
-        Ok(Some(app)) if app.annotations().contains_key(RESTORING) => Next::Done,
+        Ok(Some(app)) if app.annotations().contains_key(RESTORING) => Ok(Next::Done),
         Ok(Some(app)) if app.metadata.deletion_timestamp.is_none() => {
             Pass { context: &context, key: &key, settings: context.environment.settings(), app, reading }.run().await
         }
-        Err(error) => failed(&context, &key, &error.to_string()),
+        Err(error) => Err(PassError::Failed(error.to_string())),
         Ok(_) => gone(&context, &key).await,
     };
     context.metrics.passes.inc();
@@ -80,39 +90,25 @@ pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
 }
 
 /// Removes the route of an App that is gone. All else goes with its owner.
-async fn gone(context: &Context, key: &Key) -> Next {
+async fn gone(context: &Context, key: &Key) -> Result<Next, PassError> {
     context.projects.forget(key);
     context.reports.forget(key);
     lock(&context.failures).record_success(&key.to_string());
     context.notices.want(key, None);
     if !context.has_edge() || !is_project(key) {
-        return Next::Done;
+        return Ok(Next::Done);
     }
     context.edge.forget(key);
     let mut pass = Pass { context, key, settings: context.environment.settings(), app: App::default(), reading: None };
-    let written = pass.write(&reconcile::gone(&context.caches.route(key))).await;
-    written.map_or_else(|stop| retry(context, key, stop), |()| Next::Done)
-}
-
-/// Asks for another attempt at a route that could not be written, and reports a failure or a refusal.
-fn retry(context: &Context, key: &Key, stop: Stop) -> Next {
-    match stop {
-        Stop::Failed(error) | Stop::Refused { message: error, .. } => failed(context, key, &error),
-        Stop::Conflict | Stop::Denied => Next::Retry,
-    }
-}
-
-fn failed(context: &Context, key: &Key, error: &str) -> Next {
-    tracing::warn!(app = %key, error, "pass failed, trying again");
-    context.metrics.error("failed");
-    Next::Retry
+    pass.write(&reconcile::gone(&context.caches.route(key))).await?;
+    Ok(Next::Done)
 }
 
 impl Pass<'_> {
-    async fn run(mut self) -> Next {
+    async fn run(mut self) -> Result<Next, PassError> {
         let (context, key) = (self.context, self.key);
         if let Some(left) = context.projects.resting(key, &self.app) {
-            return Next::After(left);
+            return Ok(Next::After(left));
         }
         let outcome = self.reconcile().await;
         match &outcome {
@@ -121,11 +117,11 @@ impl Pass<'_> {
             Err(_) => lock(&context.failures).record_error(&key.to_string()),
         }
         match outcome {
-            Ok(next) => next,
-            Err(Stop::Failed(error)) => failed(context, key, &error),
+            Ok(next) => Ok(next),
+            Err(Stop::Failed(error)) => Err(PassError::Failed(error)),
             Err(Stop::Conflict) => {
                 context.metrics.error("conflict");
-                Next::Retry
+                Err(PassError::Conflict)
             }
             Err(Stop::Denied) => {
                 context.metrics.error("denied");
@@ -137,15 +133,15 @@ impl Pass<'_> {
                 let fix = format!("run `bko-install app create {name}`");
                 let message = format!("the controller has no permissions in the namespace \"{namespace}\": {fix}");
                 self.refuse("NoAccess", None, &message).await;
-                Next::After(WHILE_DENIED)
+                Ok(Next::After(WHILE_DENIED))
             }
             Err(Stop::Refused { kind, message }) => {
                 context.metrics.error("refused");
                 tracing::warn!(app = %key, error = message, "write refused, trying again");
                 if !self.refuse("WriteRefused", Some(&kind), &message).await {
-                    return Next::Retry;
+                    return Ok(Next::Retry);
                 }
-                Next::After(context.projects.rest(key, &self.app))
+                Ok(Next::After(context.projects.rest(key, &self.app)))
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bko_apps_core::api::MANAGER;
 use bko_apps_core::config::{NAMESPACE, RoutingMode};
 use bko_runtime::admin::Readiness;
-use bko_runtime::controller::{self, Controller, PassError};
+use bko_runtime::controller::{self, Controller};
 use bko_runtime::requests::Requests;
 use bko_runtime::server::Server;
 use futures::FutureExt as _;
@@ -44,8 +44,10 @@ async fn term(server: Server, environment: Arc<dyn Environment>, metrics: Metric
     let _leading = context.metrics.lead();
     tracing::info!("controller starts");
     context.listen();
-    let apps = Controller::new("App", &context.queue, PASSES).watching(watch);
-    let apps = apps.run(|key| pass::run(context.clone(), key).map(Ok::<_, PassError>));
+    let apps = Controller::new("App", &context.queue, PASSES)
+        .watching(watch)
+        .counting_failures(context.metrics.failure_counter())
+        .run(|key| pass::run(context.clone(), key));
     let addons = context.environment.addons(&server);
     let notifications = context.environment.notifications(&server);
     // A restore drill has production's receivers and forge tokens, and must not use them.
@@ -73,13 +75,14 @@ async fn has_http_routes(server: &Server) -> bool {
 }
 
 async fn beside_the_edge(context: &Arc<Context>) {
-    let Context { server, environment, edge, queue, wakes, .. } = &**context;
-    let wake = |key| pass::wake::run(context.clone(), key).map(Ok::<_, PassError>);
+    let Context { server, environment, edge, queue, wakes, metrics, .. } = &**context;
     if context.has_edge() {
         futures::join!(
-            Controller::new("routes", wakes, PASSES).run(wake),
+            Controller::new("routes", wakes, PASSES)
+                .counting_failures(metrics.failure_counter())
+                .run(|key| pass::wake::run(context.clone(), key)),
             edge.dns.run(environment, &server.clock, queue),
-            edge.traffic.run(&**environment, &edge.pods, queue, &context.metrics.unreadable),
+            edge.traffic.run(&**environment, &edge.pods, queue, &metrics.unreadable),
             environment.certificates(server),
         );
     }

@@ -9,27 +9,28 @@ use std::time::Duration;
 use bko_apps_core::api::App;
 use bko_apps_core::edge;
 use bko_apps_core::reconcile::{self, Plan};
+use bko_runtime::controller::PassError;
 use bko_runtime::queue::{Key, Next};
 
-use super::{Pass, Stop, affinity, retry};
+use super::{Pass, Stop, affinity};
 use crate::caches::is_project;
 use crate::context::Context;
 
 /// The head start of the app's own pass, so that the two seldom write the same object.
 const HEAD_START: Duration = Duration::from_millis(500);
 
-pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
+pub(crate) async fn run(context: Arc<Context>, key: Key) -> Result<Next, PassError> {
     let services = async { !is_project(&key) || affinity::keep_services(&context, &key).await };
     let (has_services, next) = futures::join!(services, keep_route(context.clone(), key.clone()));
-    if next == Next::Done && !has_services { Next::Retry } else { next }
+    next.map(|next| if next == Next::Done && !has_services { Next::Retry } else { next })
 }
 
-async fn keep_route(context: Arc<Context>, key: Key) -> Next {
+async fn keep_route(context: Arc<Context>, key: Key) -> Result<Next, PassError> {
     let is_waking = || edge::is_waking(&context.caches.route(&key));
     let is_due =
         || is_project(&key) && (is_waking() || lacks_access(&context, &key) || instances(&context, &key).is_some());
     if !is_due() {
-        return Next::Done;
+        return Ok(Next::Done);
     }
     if is_waking() {
         // Its own pass may not notice this sleep's end, after which the time without requests begins again.
@@ -37,9 +38,9 @@ async fn keep_route(context: Arc<Context>, key: Key) -> Next {
     }
     tokio::time::sleep(HEAD_START).await;
     if !is_due() {
-        return Next::Done;
+        return Ok(Next::Done);
     }
-    wake(&context, &key).await.unwrap_or_else(|stop| retry(&context, &key, stop))
+    wake(&context, &key).await.map_err(PassError::from)
 }
 
 fn lacks_access(context: &Context, key: &Key) -> bool {

@@ -13,8 +13,7 @@ use bko_base::object::Live;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::server::Server;
-use bko_runtime::watches::{Cache, Metadata, Source};
-use futures::StreamExt as _;
+use bko_runtime::watches::{self, Cache, Metadata, Source};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -117,27 +116,23 @@ pub(crate) async fn follow_databases(
     let (second, mariadbs) = (Arc::clone(&first), Cache::<MariaDb>::new(Source::of::<MariaDb>()));
     postgres.on_change(move |old, new| first(old.map(BackupSource::from), new.map(BackupSource::from)));
     mariadbs.on_change(move |old, new| second(old.map(BackupSource::from), new.map(BackupSource::from)));
-    futures::join!(
-        postgres.watch(&server.client, None).for_each(async |_| ()),
-        mariadbs.watch(&server.client, None).for_each(async |_| ()),
-    );
+    watches::follow(watches::merge(vec![postgres.watch(&server.client, None), mariadbs.watch(&server.client, None)]))
+        .await;
 }
 
 /// Gives a database a pass whenever the pod of its log becomes ready or unready. For other kinds it ends at once.
-pub(crate) async fn follow_streamers(context: &Context, kind: AddonKind, queue: Queue) {
+pub(crate) async fn follow_streamers(context: &Context, kind: AddonKind, queue: &Queue) {
     let place = &context.settings.config.backup;
     if kind != AddonKind::Postgres || !place.log || place.url.is_empty() {
         return;
     }
     let source = Source { labels: Some(LOG_OF.into()), metadata_only: true, ..Source::of::<Deployment>() };
     let streamers = Cache::<Metadata>::new(source);
-    streamers.on_change(move |old, new| {
-        let Some(labels) = new.or(old).and_then(|one| one.metadata.labels.as_ref()) else { return };
-        if let Some((namespace, name)) = labels.get(DUMP_OF).zip(labels.get(LOG_OF)) {
-            queue.add(Key::new(namespace, name));
-        }
+    streamers.enqueue(queue, |old, new| {
+        let labels = new.or(old)?.metadata.labels.as_ref()?;
+        Some(Key::new(labels.get(DUMP_OF)?, labels.get(LOG_OF)?))
     });
-    streamers.watch(&context.server.client, Some(BACKUP_NAMESPACE)).for_each(async |_| ()).await;
+    watches::follow(streamers.watch(&context.server.client, Some(BACKUP_NAMESPACE))).await;
 }
 
 /// Tries what a plan makes in the namespace of backups, either for the log's pod or for Jobs.

@@ -6,10 +6,11 @@ use bko_apps_core::api::{ObjectBucket, label};
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::edge;
 use bko_apps_data_core::bucket::route::{self, HOST_ROUTE, OPEN_ROUTE};
+use bko_runtime::controller::Controller;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::watches::{Cache, Metadata, Source};
-use futures::{FutureExt as _, StreamExt as _};
+use futures::TryFutureExt as _;
 use k8s_openapi::api::networking::v1::Ingress;
 
 use crate::context::Context;
@@ -22,20 +23,17 @@ pub(crate) async fn keep(context: &Arc<Context>, buckets: &Cache<Metadata>) {
         return;
     }
     let queue = Queue::default();
-    let own = queue.clone();
-    buckets.on_change(move |old, new| {
+    buckets.enqueue(&queue, |old, new| {
         let [before, after] = [old, new].map(|bucket| bucket.map(|it| (&it.metadata.uid, it.metadata.generation)));
-        if before != after {
-            own.add(Key::new(edge::NAMESPACE, OPEN_ROUTE));
-        }
+        (before != after).then(|| Key::new(edge::NAMESPACE, OPEN_ROUTE))
     });
     let source = Source { labels: Some(of_no_app()), metadata_only: true, ..Source::of::<Ingress>() };
     let routes = Cache::<Metadata>::new(source);
-    let own = queue.clone();
-    routes.on_change(move |_, _| own.add(Key::new(edge::NAMESPACE, OPEN_ROUTE)));
-    let work = |_| pass(context.clone()).boxed();
-    let watch = routes.watch(&context.server.client, Some(edge::NAMESPACE));
-    futures::join!(watch.for_each(async |_| ()), queue.run(1, &work));
+    routes.enqueue(&queue, |_, _| [Key::new(edge::NAMESPACE, OPEN_ROUTE)]);
+    Controller::new("route to buckets", &queue, 1)
+        .watching(routes.watch(&context.server.client, Some(edge::NAMESPACE)))
+        .run(|_| update(context.clone()).map_ok(|()| Next::Done))
+        .await;
 }
 
 /// A label selector that leaves out the routes of apps.
@@ -43,17 +41,7 @@ fn of_no_app() -> String {
     format!("!{}", label::APP)
 }
 
-async fn pass(context: Arc<Context>) -> Next {
-    match update(&context).await {
-        Ok(()) => Next::Done,
-        Err(error) => {
-            tracing::warn!(%error, "cannot update the route to the buckets that serve browsers, trying again");
-            Next::Retry
-        }
-    }
-}
-
-async fn update(context: &Context) -> Result<(), Error> {
+async fn update(context: Arc<Context>) -> Result<(), Error> {
     let buckets = context.requests.of::<ObjectBucket>(None).list::<ObjectBucket>("").await?;
     let ingresses = context.requests.of::<Ingress>(Some(edge::NAMESPACE));
     let routes = ingresses.list::<Ingress>(&of_no_app()).await?;

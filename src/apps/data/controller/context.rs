@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bko_apps_core::kinds;
 use bko_apps_core::reconcile::Settings;
 use bko_apps_data_core::pass::State;
+use bko_runtime::controller::PassError;
 use bko_runtime::requests::{Error, Requests};
 use bko_runtime::server::Server;
 use bko_runtime::writer::Writer;
@@ -44,6 +45,15 @@ impl From<Error> for Stop {
         match error {
             Error::Exists | Error::Overtaken => Self::Conflict,
             other => Self::Failed(other.to_string()),
+        }
+    }
+}
+
+impl From<Stop> for PassError {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Conflict => Self::Conflict,
+            Stop::Failed(error) | Stop::Refused(State { message: error, .. }) => Self::Failed(error),
         }
     }
 }

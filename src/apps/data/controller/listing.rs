@@ -11,10 +11,10 @@ use bko_apps_data_core::names::MANAGED_BY;
 use bko_base::error::one_line;
 use bko_base::printable;
 use bko_base::write::Write;
+use bko_runtime::controller::Controller;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::{Error, path};
 use bko_runtime::watches::{Cache, Metadata};
-use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::core::ObjectMeta;
@@ -34,11 +34,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// log stops or goes on. It never ends.
 pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
     let queue = Queue::default();
-    let own = queue.clone();
-    apps.on_change(move |old, new| {
-        if let Some(app) = new.filter(|new| request(&new.metadata) != old.and_then(|old| request(&old.metadata))) {
-            own.add(project_of(&app.metadata));
-        }
+    apps.enqueue(&queue, |old, new| {
+        let app = new.filter(|new| request(&new.metadata) != old.and_then(|old| request(&old.metadata)))?;
+        Some(project_of(&app.metadata))
     });
     let (own, has_location) = (queue.clone(), !context.settings.config.backup.url.is_empty());
     let on_change = move |old: Option<BackupSource>, new: Option<BackupSource>| {
@@ -47,8 +45,8 @@ pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
             own.add(project_of(&database.metadata));
         }
     };
-    let work = |project| pass(context.clone(), project).boxed();
-    futures::join!(backups::follow_databases(&context.server, on_change), queue.run(PASSES, &work));
+    let passes = Controller::new("backup listings", &queue, PASSES).run(|project| pass(context.clone(), project));
+    futures::join!(backups::follow_databases(&context.server, on_change), passes);
 }
 
 fn request(app: &ObjectMeta) -> Option<&String> {
@@ -72,15 +70,11 @@ fn project_of(object: &ObjectMeta) -> Key {
     Key::new(namespace, namespace.strip_prefix("app-").unwrap_or(namespace))
 }
 
-async fn pass(context: Arc<Context>, project: Key) -> Next {
+async fn pass(context: Arc<Context>, project: Key) -> Result<Next, Error> {
     match list(&context, &project).await {
-        Ok(next) => next,
         // It is no project, or is being deleted. The status of its databases says so.
-        Err(error) if matches!(error.code(), Some(403 | 404)) => Next::Done,
-        Err(error) => {
-            tracing::warn!(object.name = %project, %error, "cannot keep the list of backups, trying again");
-            Next::Retry
-        }
+        Err(error) if matches!(error.code(), Some(403 | 404)) => Ok(Next::Done),
+        outcome => outcome,
     }
 }
 

@@ -37,17 +37,11 @@ pub(crate) trait Addon:
     fn plan(&self, context: &Context, project: &Project) -> impl Future<Output = Result<Plan, Stop>> + Send;
 }
 
-pub(crate) async fn run<K: Addon>(context: Arc<Context>, queue: Queue, key: Key) -> Next {
-    let outcome = match reconcile::<K>(&context, &queue, &key).await {
+pub(crate) async fn run<K: Addon>(context: Arc<Context>, queue: Queue, key: Key) -> Result<Next, Stop> {
+    match reconcile::<K>(&context, &queue, &key).await {
         Err(Stop::Refused(state)) => refuse::<K>(&context, &key, &state).await,
         other => other,
-    };
-    outcome.unwrap_or_else(|stop| {
-        if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
-            tracing::warn!(object.kind = K::KIND.name(), object.name = %key, error, "pass failed, trying again");
-        }
-        Next::Retry
-    })
+    }
 }
 
 async fn reconcile<K: Addon>(context: &Context, queue: &Queue, key: &Key) -> Result<Next, Stop> {

@@ -12,13 +12,12 @@ use std::sync::{Arc, Mutex};
 
 use bko_apps_core::api::{Postgres, Rehearsal, annotation, label};
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
-use bko_apps_data_core::pass::State;
 use bko_apps_data_core::rehearsal::{self, Observed, Plan};
 use bko_base::write::Write as Request;
+use bko_runtime::controller::Controller;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::watches::{Cache, Metadata, Source};
-use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::batch::v1::Job;
 use serde_json::json;
 
@@ -33,32 +32,26 @@ type LastPasses = Mutex<BTreeMap<Key, LastPass>>;
 /// Watches and reconciles all Rehearsals. Never returns.
 pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
     let (cache, queue) = (Cache::<Rehearsal>::new(Source::of::<Rehearsal>()), Queue::default());
-    let changes = queue.clone();
-    cache.on_change(move |old, new| {
-        if let Some(open) = new.or(old).filter(|one| !one.phase().has_ended()) {
-            changes.add(Key::of(&open.metadata));
-        }
+    cache.enqueue(&queue, |old, new| {
+        new.or(old).filter(|one| !one.phase().has_ended()).map(|open| Key::of(&open.metadata))
     });
     let slots = Arc::new(Slots { rehearsals: cache.clone(), apps: apps.clone(), failures: Mutex::default() });
     let last_passes = Arc::new(LastPasses::default());
-    let work = |key| pass(context.clone(), slots.clone(), last_passes.clone(), key).boxed();
     // One pass at a time, so that no two take the same slot.
-    futures::join!(cache.watch(&context.server.client, None).for_each(async |_| ()), queue.run(1, &work));
+    Controller::new("Rehearsal", &queue, 1)
+        .watching(cache.watch(&context.server.client, None))
+        .run(|key| pass(context.clone(), slots.clone(), last_passes.clone(), key))
+        .await;
 }
 
-/// Reconciles one Rehearsal, and logs and retries a failure.
-async fn pass(context: Arc<Context>, slots: Arc<Slots>, last_passes: Arc<LastPasses>, key: Key) -> Next {
+/// Reconciles one Rehearsal, and records whether that has failed.
+async fn pass(context: Arc<Context>, slots: Arc<Slots>, last_passes: Arc<LastPasses>, key: Key) -> Result<Next, Stop> {
     let outcome = reconcile(&context, &slots, &last_passes, &key).await;
     match &outcome {
         Ok(_) => lock(&slots.failures).record_success(&key.to_string()),
         Err(_) => lock(&slots.failures).record_error(&key.to_string()),
     }
-    outcome.unwrap_or_else(|stop| {
-        if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
-            tracing::warn!(object.kind = "Rehearsal", object.name = %key, error, "pass failed, trying again");
-        }
-        Next::Retry
-    })
+    outcome
 }
 
 /// Makes a full pass over one Rehearsal, unless a glance shows that nothing has changed since a recent one.

@@ -8,11 +8,11 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::preview;
 use bko_apps_core::reconcile::Settings;
 use bko_apps_data_core::names::{FINALIZER, MANAGED_BY};
+use bko_runtime::controller::{self, Controller};
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Requests;
 use bko_runtime::server::Server;
-use bko_runtime::watches::{self, Cache, Metadata, Signal, Source};
-use futures::{FutureExt as _, StreamExt as _};
+use bko_runtime::watches::{self, Cache, Metadata, Source};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -98,14 +98,8 @@ fn changes(source: Source) -> Cache<Metadata> {
 }
 
 async fn follow(server: &Server, caches: &[&Cache<Metadata>]) {
-    let mut watch = watches::merge(caches.iter().map(|cache| cache.watch(&server.client, None)).collect());
-    while let Some(signal) = watch.next().await {
-        if signal == Signal::Forbidden {
-            tracing::error!(
-                "the controller is missing permissions for add-ons; `bko-install cluster init` restores its roles"
-            );
-        }
-    }
+    let all = Vec::from_iter(caches.iter().map(|cache| cache.watch(&server.client, None)));
+    watches::follow(controller::fill(all, "add-ons").await).await;
 }
 
 /// Watches the Secrets of each project that has one of these add-ons. No right allows to watch those of all.
@@ -121,7 +115,7 @@ async fn follow_secrets(server: &Server, secrets: &Cache<Metadata>, addons: &[&C
         watches.extract_if(.., |namespace, _| !wanted.contains(namespace)).for_each(|(_, watch)| watch.abort());
         for namespace in wanted {
             watches.entry(namespace).or_insert_with_key(|namespace| {
-                tasks.spawn(secrets.watch(&server.client, Some(namespace.as_str())).count())
+                tasks.spawn(watches::follow(secrets.watch(&server.client, Some(namespace.as_str()))))
             });
         }
         while tasks.try_join_next().is_some() {}
@@ -132,34 +126,35 @@ async fn follow_secrets(server: &Server, secrets: &Cache<Metadata>, addons: &[&C
 /// The first list comes as changes too, so every add-on gets a pass.
 async fn serve<K: Addon>(context: &Arc<Context>, addons: &Cache<Metadata>, around: &Surroundings) {
     let queue = Queue::default();
-    let own = queue.clone();
-    addons.on_change(move |old, new| new.or(old).iter().for_each(|addon| own.add(Key::of(&addon.metadata))));
+    addons.enqueue(&queue, |old, new| new.or(old).map(|addon| Key::of(&addon.metadata)));
     for part in &around.parts {
-        let own = queue.clone();
-        part.on_change(move |old, new| {
-            let Some(Metadata { metadata }) = new.or(old) else { return };
-            if let Some(name) = metadata.labels.as_ref().and_then(|labels| labels.get(K::KIND.label())) {
-                own.add(Key { name: name.clone(), ..Key::of(metadata) });
-            }
+        part.enqueue(&queue, |old, new| {
+            let Metadata { metadata } = new.or(old)?;
+            Some(Key { name: metadata.labels.as_ref()?.get(K::KIND.label())?.clone(), ..Key::of(metadata) })
         });
     }
     if K::KIND.has_server() {
-        let (own, all) = (queue.clone(), addons.clone());
-        around.secrets.on_change(move |old, new| {
-            let Some(secret) = new.or(old) else { return };
-            all.list(&Key::of(&secret.metadata).namespace).iter().for_each(|addon| own.add(Key::of(&addon.metadata)));
-        });
+        let all = addons.clone();
+        around.secrets.enqueue(&queue, move |old, new| neighbours(&all, new.or(old), |_| true));
     }
-    let (own, all) = (queue.clone(), addons.clone());
-    around.apps.on_change(move |old, new| {
-        let neighbours = new.or(old).map(|app| all.list(&Key::of(&app.metadata).namespace)).unwrap_or_default();
+    let all = addons.clone();
+    around.apps.enqueue(&queue, move |old, new| {
         // The App of a preview says whether its servers sleep.
         let may_sleep = K::KIND.has_server() && new.or(old).is_some_and(|app| preview::parent(&app.metadata).is_some());
-        let held = neighbours.iter().filter(|addon| may_sleep || addon.metadata.deletion_timestamp.is_some());
-        held.for_each(|addon| own.add(Key::of(&addon.metadata)));
+        neighbours(&all, new.or(old), |addon| may_sleep || addon.deletion_timestamp.is_some())
     });
-    let work = |key| pass::run::<K>(context.clone(), queue.clone(), key).boxed();
-    let watched = [addons];
-    let streamers = crate::backups::follow_streamers(context, K::KIND, queue.clone());
-    futures::join!(follow(&context.server, &watched), streamers, queue.run(PASSES, &work));
+    let streamers = crate::backups::follow_streamers(context, K::KIND, &queue);
+    let passes = Controller::new(K::KIND.name(), &queue, PASSES);
+    let (passes, watched) = (passes.run(|key| pass::run::<K>(context.clone(), queue.clone(), key)), [addons]);
+    futures::join!(follow(&context.server, &watched), streamers, passes);
+}
+
+/// The keys of the wanted add-ons in an object's namespace.
+fn neighbours(
+    addons: &Cache<Metadata>,
+    object: Option<&Metadata>,
+    is_wanted: impl Fn(&ObjectMeta) -> bool,
+) -> Vec<Key> {
+    let all = object.map(|object| addons.list(&Key::of(&object.metadata).namespace)).unwrap_or_default();
+    all.iter().filter(|addon| is_wanted(&addon.metadata)).map(|addon| Key::of(&addon.metadata)).collect()
 }

@@ -13,15 +13,15 @@ use bko_apps_core::backup_source::BackupSource;
 use bko_apps_data_core::backups::restic::{self, Observed};
 use bko_apps_data_core::dump::SEED_SECRET;
 use bko_apps_data_core::names::BACKUP_NAMESPACE;
-use bko_apps_data_core::pass::{Plan, State, Write};
+use bko_apps_data_core::pass::{Plan, Write};
 use bko_apps_data_core::restic::Kind;
 use bko_base::names::RESTORING;
 use bko_base::object::Live;
 use bko_base::write::Write as Request;
+use bko_runtime::controller::Controller;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::watches::{Cache, Metadata, Source};
-use futures::{FutureExt as _, StreamExt as _};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -83,43 +83,32 @@ pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>, metrics
 /// Watches one kind, and gives each source a pass when it changes.
 async fn serve<K: SourceObject>(context: &Arc<Context>, apps: &Cache<Metadata>, metrics: Metrics) {
     let (objects, queue) = (Cache::<K>::new(Source::of::<K>()), Queue::default());
-    let (own, settings) = (queue.clone(), context.settings.clone());
-    objects.on_change(move |old, new| {
+    let settings = context.settings.clone();
+    objects.enqueue(&queue, move |old, new| {
         let (old, new) = (old.map(K::source), new.map(K::source));
-        let Some(last) = new.as_ref().or(old.as_ref()) else { return };
+        let last = new.as_ref().or(old.as_ref())?;
         let is_news = old.as_ref().zip(new.as_ref()).is_none_or(|(old, new)| !restic::is_unchanged(old, new));
         metrics.show(last, new.is_some());
-        if is_news && !restic::is_idle(last, &settings.config) {
-            own.add(Key::of(&last.metadata));
-        }
+        (is_news && !restic::is_idle(last, &settings.config)).then(|| Key::of(&last.metadata))
     });
     // An App can opt its volumes out.
     if K::KIND == Kind::Volume && context.settings.config.backup.volumes {
-        let (own, all) = (queue.clone(), objects.clone());
-        apps.on_change(move |old, new| {
-            if let Some(app) =
-                new.filter(|new| old.is_some_and(|old| old.metadata.generation != new.metadata.generation))
-            {
-                all.list(&Key::of(&app.metadata).namespace).iter().for_each(|volume| own.add(Key::of(volume.meta())));
-            }
+        let all = objects.clone();
+        apps.enqueue(&queue, move |old, new| {
+            let changed = new.filter(|new| old.is_some_and(|old| old.metadata.generation != new.metadata.generation));
+            let volumes = changed.map(|app| all.list(&Key::of(&app.metadata).namespace)).unwrap_or_default();
+            Vec::from_iter(volumes.iter().map(|volume| Key::of(volume.meta())))
         });
     }
-    let work = |key| pass::<K>(context.clone(), queue.clone(), key).boxed();
-    futures::join!(objects.watch(&context.server.client, None).for_each(async |_| ()), queue.run(PASSES, &work));
-}
-
-async fn pass<K: SourceObject>(context: Arc<Context>, queue: Queue, key: Key) -> Next {
-    reconcile::<K>(&context, &queue, &key).await.unwrap_or_else(|stop| {
-        if let Stop::Failed(error) | Stop::Refused(State { message: error, .. }) = stop {
-            let kind = K::kind(&());
-            tracing::warn!(object.kind = %kind, object.name = %key, error, "cannot manage backups, trying again");
-        }
-        Next::Retry
-    })
+    Controller::new(format!("backups of {}", K::plural(&())), &queue, PASSES)
+        .watching(objects.watch(&context.server.client, None))
+        .run(|key| reconcile::<K>(context.clone(), queue.clone(), key))
+        .await;
 }
 
 /// One pass over a source: reads, plans and writes.
-async fn reconcile<K: SourceObject>(context: &Context, queue: &Queue, key: &Key) -> Result<Next, Stop> {
+async fn reconcile<K: SourceObject>(context: Arc<Context>, queue: Queue, key: Key) -> Result<Next, Stop> {
+    let (context, queue, key) = (&*context, &queue, &key);
     let reader = Reader::new(context, K::KIND, key);
     let object: Option<K> = reader.named(&K::api_version(&()), &K::plural(&()), &key.name).await?;
     let (Some(object), Some(is_preview)) = (object, reader.is_preview().await?) else {

@@ -21,6 +21,8 @@ pub enum Write {
     Validate(Value),
     /// PUT, with the resource version that was observed.
     Update(Value),
+    /// An update whose refusal does not end the pass.
+    Attempt(Value),
     /// Merge PATCH of these fields, on condition of the resource version that was observed.
     Patch(Value),
     /// GET and PUT, on condition of the resource version that was observed. It changes the lists of somebody else's
@@ -104,7 +106,7 @@ impl Write {
     pub fn object(&self) -> &Value {
         match self {
             Self::Create(object) | Self::Validate(object) | Self::Event(object) | Self::Delete(object) => object,
-            Self::Update(object) | Self::Status(object) | Self::Patch(object) => object,
+            Self::Update(object) | Self::Attempt(object) | Self::Status(object) | Self::Patch(object) => object,
             Self::Edit(object, _) | Self::Reschedule(object, _) => object,
         }
     }
@@ -113,7 +115,7 @@ impl Write {
     pub fn verb(&self) -> &'static str {
         match self {
             Self::Create(_) | Self::Validate(_) | Self::Event(_) => "create",
-            Self::Update(_) | Self::Edit(..) => "update",
+            Self::Update(_) | Self::Attempt(_) | Self::Edit(..) => "update",
             Self::Patch(_) => "patch",
             Self::Reschedule(..) => "reschedule",
             Self::Status(_) => "status",

@@ -45,7 +45,7 @@ impl<'a> Writer<'a> {
         let answer = match write {
             Write::Create(_) | Write::Event(_) => objects.create(object).await,
             Write::Validate(_) => objects.dry_run().create(object).await,
-            Write::Update(_) => objects.update(name, object).await,
+            Write::Update(_) | Write::Attempt(_) => objects.update(name, object).await,
             Write::Status(_) => objects.update_status(name, object).await,
             _ if self.is_dry_run => Ok(Answer::default()),
             Write::Patch(_) => objects.patch(&metadata(object)?, None, patched_fields(object)).await,

@@ -8,8 +8,9 @@ use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_data_core::backups::dump::{self, DATABASE, Jobs, LOG_OF, ROLE, Streamers};
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
-use bko_apps_data_core::pass::{Plan, Write};
+use bko_apps_data_core::pass::Plan;
 use bko_base::object::Live;
+use bko_base::write::Write;
 use bko_runtime::queue::{Key, Queue};
 use bko_runtime::requests::Error;
 use bko_runtime::server::Server;
@@ -142,7 +143,7 @@ async fn try_creates(context: &Context, plan: &Plan, of_log: bool) -> Result<(),
             && Live(object).namespace() == Some(BACKUP_NAMESPACE)
             && Live(object).label(LOG_OF).is_some() == of_log
         {
-            context.writer().dry_run().send(&bko_base::write::Write::Create(object.clone())).await?;
+            context.writer().dry_run().send(write).await?;
         }
     }
     Ok(())

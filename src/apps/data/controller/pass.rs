@@ -6,9 +6,9 @@ use std::time::Duration;
 use bko_apps_core::api::AddonStatus;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::fit::Replaced;
-use bko_apps_data_core::pass::{Plan, State, Write, tell};
+use bko_apps_data_core::pass::{Plan, State, tell};
 use bko_apps_data_core::project::Project;
-use bko_apps_data_core::resize;
+use bko_apps_data_core::{own, resize};
 use bko_base::json;
 use bko_base::names::RESTORING;
 use bko_runtime::queue::{Key, Next, Queue};
@@ -86,8 +86,8 @@ async fn refuse<K: Addon>(context: &Context, key: &Key, state: &State) -> Result
     let before = refused.common().clone();
     let event = tell(refused.common(), state, addon.meta(), context.server.clock.now());
     if *refused.common() != before {
-        let status = json::to_value(&refused)["status"].take();
-        let writes = Vec::from_iter([Write::Status(status)].into_iter().chain(event));
+        let status = own::status(&json::to_value(&refused)["status"]);
+        let writes = Vec::from_iter([status].into_iter().chain(event));
         Writer::new(context, &addon).write(&writes).await?;
     }
     Ok(Next::After(WHILE_REFUSED))

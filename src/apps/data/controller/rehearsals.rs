@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use bko_apps_core::api::{Postgres, Rehearsal, annotation, label};
 use bko_apps_data_core::names::{BACKUP_NAMESPACE, DUMP_OF};
 use bko_apps_data_core::rehearsal::{self, Observed, Plan};
-use bko_base::write::Write as Request;
+use bko_base::write::Write;
 use bko_runtime::controller::Controller;
 use bko_runtime::lock;
 use bko_runtime::queue::{Key, Next, Queue};
@@ -125,7 +125,7 @@ async fn delete_orphaned_restores(context: &Context, key: &Key) -> Result<Next, 
     };
     let selector = format!("{DUMP_OF}={},{}={number}", key.namespace, label::REHEARSAL);
     for job in context.requests.of::<Job>(Some(BACKUP_NAMESPACE)).list::<Job>(&selector).await? {
-        context.writer().send(&Request::delete(&job).in_any_version()).await?;
+        context.writer().send(&Write::delete(&job).in_any_version()).await?;
     }
     Ok(Next::Done)
 }

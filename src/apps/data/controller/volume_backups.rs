@@ -13,11 +13,11 @@ use bko_apps_core::backup_source::BackupSource;
 use bko_apps_data_core::backups::restic::{self, Observed};
 use bko_apps_data_core::dump::SEED_SECRET;
 use bko_apps_data_core::names::BACKUP_NAMESPACE;
-use bko_apps_data_core::pass::{Plan, Write};
+use bko_apps_data_core::pass::Plan;
 use bko_apps_data_core::restic::Kind;
 use bko_base::names::RESTORING;
 use bko_base::object::Live;
-use bko_base::write::Write as Request;
+use bko_base::write::Write;
 use bko_runtime::controller::Controller;
 use bko_runtime::queue::{Key, Next, Queue};
 use bko_runtime::requests::Error;
@@ -140,7 +140,7 @@ async fn abandon(context: &Context, reader: &Reader<'_>) -> Result<Next, Stop> {
         other => other?,
     };
     for job in jobs {
-        context.writer().send(&Request::delete(&job).in_any_version()).await?;
+        context.writer().send(&Write::delete(&job).in_any_version()).await?;
     }
     Ok(Next::Done)
 }
@@ -173,14 +173,13 @@ async fn decide(
 }
 
 /// The first object of a Job that the API server would refuse.
-async fn first_refused(context: &Context, plan: &Plan) -> Result<Option<(Request, Error)>, Error> {
+async fn first_refused(context: &Context, plan: &Plan) -> Result<Option<(Write, Error)>, Error> {
     for write in &plan.writes {
         if let Write::Create(object) = write
             && Live(object).name() != Some(SEED_SECRET)
         {
-            let request = Request::Create(object.clone());
-            match context.writer().dry_run().send(&request).await {
-                Err(error) if crate::backups::is_refusal(&error) => return Ok(Some((request, error))),
+            match context.writer().dry_run().send(write).await {
+                Err(error) if crate::backups::is_refusal(&error) => return Ok(Some((write.clone(), error))),
                 other => drop(other?),
             }
         }

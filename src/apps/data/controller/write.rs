@@ -1,13 +1,13 @@
 //! Makes the writes of a plan, and judges those that fail. IO: the API server.
 
-use bko_apps_data_core::pass::{State, Write};
-use bko_base::write::Write as Request;
+use bko_apps_data_core::pass::State;
+use bko_base::json::merge;
+use bko_base::write::Write;
 use bko_runtime::events::{self, Event};
-use bko_runtime::requests::{Collection, Error};
+use bko_runtime::requests::Error;
 use bko_runtime::writer::Failure;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource;
-use kube::core::ObjectMeta;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -17,9 +17,7 @@ use crate::slots;
 /// Writes for one add-on.
 pub(crate) struct Writer<'a> {
     context: &'a Context,
-    /// It and its like.
-    addons: Collection,
-    /// As it was read, or last written.
+    /// The add-on as it was read, or last written.
     addon: Value,
     about: ObjectReference,
     has_changed: bool,
@@ -27,33 +25,36 @@ pub(crate) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub(crate) fn new<K: Resource<DynamicType = ()> + Serialize>(context: &'a Context, addon: &K) -> Self {
-        let addons = context.requests.of::<K>(addon.meta().namespace.as_deref());
-        Self { context, addons, addon: json!(addon), about: addon.object_ref(&()), has_changed: false }
+        Self { context, addon: json!(addon), about: addon.object_ref(&()), has_changed: false }
     }
 
     /// Returns whether another object than the add-on has changed.
     pub(crate) async fn write(mut self, writes: &[Write]) -> Result<bool, Stop> {
         for write in writes {
             match write {
-                Write::Create(object) => self.send(Request::Create(object.clone())).await?,
-                Write::Update(object) => self.send(Request::Update(object.clone())).await?,
-                Write::Attempt(object) => match self.send(Request::Update(object.clone())).await {
-                    Err(Stop::Refused(state)) => self.record(true, state.reason, &state.message).await,
-                    other => other?,
+                Write::Patch(fields) => {
+                    let ObjectReference { api_version, kind, name, namespace, .. } = &self.about;
+                    let version = &self.addon["metadata"]["resourceVersion"];
+                    let metadata = json!({"name": name, "namespace": namespace, "resourceVersion": version});
+                    let mut patch = json!({"apiVersion": api_version, "kind": kind, "metadata": metadata});
+                    merge(&mut patch, fields.clone());
+                    self.addon = self.context.writer().send(&Write::Patch(patch)).await?.decode()?;
+                }
+                Write::Status(new) => {
+                    self.addon["status"] = new["status"].clone();
+                    self.addon = self.context.writer().send(&Write::Status(self.addon.take())).await?.decode()?;
+                }
+                Write::Event(event) => {
+                    let [reason, message] =
+                        ["reason", "message"].map(|field| event[field].as_str().unwrap_or_default());
+                    self.record(event["type"] == "Warning", reason, message).await;
+                }
+                other => match self.send(other.clone().in_any_version()).await {
+                    Err(Stop::Refused(state)) if matches!(other, Write::Attempt(_)) => {
+                        self.record(true, state.reason, &state.message).await;
+                    }
+                    sent => sent?,
                 },
-                Write::Delete(object) => self.send(Request::Delete(object.clone()).in_any_version()).await?,
-                Write::Finalizers(finalizers) => {
-                    let resource_version = self.addon["metadata"]["resourceVersion"].as_str().map(Into::into);
-                    let version =
-                        ObjectMeta { name: self.about.name.clone(), resource_version, ..ObjectMeta::default() };
-                    let fields = json!({"metadata": {"finalizers": finalizers}});
-                    self.addon = self.addons.patch(&version, None, fields).await?.decode()?;
-                }
-                Write::Status(status) => {
-                    self.addon["status"] = status.clone();
-                    self.addon = self.context.writer().send(&Request::Status(self.addon.take())).await?.decode()?;
-                }
-                Write::Event { is_warning, reason, message } => self.record(*is_warning, reason, message).await,
             }
         }
         Ok(self.has_changed)
@@ -64,7 +65,7 @@ impl<'a> Writer<'a> {
         events::record(&self.context.requests, event, self.context.server.clock.now()).await;
     }
 
-    async fn send(&mut self, write: Request) -> Result<(), Stop> {
+    async fn send(&mut self, write: Write) -> Result<(), Stop> {
         let _slot = slots::reserve(self.context, &write).await?;
         self.context.writer().send(&write).await.map_err(|error| judge(&write, &error))?;
         let (verb, kind, namespace, name) = (write.verb(), write.kind(), write.namespace(), write.name());
@@ -77,7 +78,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn judge(write: &Request, error: &Error) -> Stop {
+fn judge(write: &Write, error: &Error) -> Stop {
     let why = match Failure::from(error) {
         Failure::Conflict | Failure::NameTaken => return Stop::Conflict,
         Failure::Broken(_) | Failure::Unanswered => return Stop::Failed(write.failure(error)),

@@ -6,12 +6,13 @@
 use bko_apps_core::api::annotation::UNFILLED;
 use bko_apps_core::quantity::show;
 use bko_base::json;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::{capacity, parts};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::Value;
 
-use crate::pass::{Pass, Phase, State, Write};
+use crate::pass::{Pass, Phase, State};
 
 /// The installation's storage class for add-ons, or `None` for the cluster's default.
 pub(crate) fn storage_class<'a>(pass: &Pass<'a>) -> Option<&'a str> {

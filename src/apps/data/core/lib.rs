@@ -35,6 +35,7 @@ mod lost;
 pub mod mariadb;
 pub mod names;
 mod network;
+pub mod own;
 pub mod pass;
 pub mod postgres;
 pub mod project;

@@ -9,13 +9,14 @@ use bko_apps_core::api::AddonStatus;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_loss::{self, Cause, DATA_LOST, REPLACING_DISK};
 use bko_base::condition;
+use bko_base::write::Write;
 use bko_workload::fields::container_statuses;
 use bko_workload::parts::secret_variable;
 use bko_workload::single_server;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, PodSpec};
 
-use crate::pass::{Pass, Phase, State, Write};
+use crate::pass::{Pass, Phase, State};
 use crate::project::text;
 use crate::server::DISK;
 use crate::{health, names};

@@ -13,15 +13,16 @@ use bko_apps_core::api::{AddonStatus, READY, annotation};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_apps_core::project::namespace;
-use bko_base::{condition, json, printable};
+use bko_base::write::Write;
+use bko_base::{condition, printable};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Serialize;
-use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 pub(crate) use self::objects::decode;
 use crate::names::FINALIZER;
+use crate::own;
 use crate::project::Project;
 
 const LONGEST_MESSAGE: usize = 1000;
@@ -68,58 +69,11 @@ impl State {
     }
 }
 
-/// A write in an add-on's plan. An object has `apiVersion`, `kind`, name and namespace, which need not be the add-on's.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Write {
-    /// Creates an object.
-    Create(Value),
-    /// Replaces the observed version of an object.
-    Update(Value),
-    /// Tries to replace the observed version of an object. A refusal becomes an Event, and the pass continues.
-    Attempt(Value),
-    /// Deletes the object with this `metadata.uid`, if it exists.
-    Delete(Value),
-    /// Replaces the add-on's finalizers.
-    Finalizers(Vec<String>),
-    /// Replaces the add-on's status.
-    Status(Value),
-    /// Records an Event about the add-on. A failure to record it is ignored.
-    Event {
-        /// Whether the Event's type is `Warning` instead of `Normal`.
-        is_warning: bool,
-        /// The cause in one word, for programs.
-        reason: String,
-        /// The explanation for people.
-        message: String,
-    },
-}
-
-impl Write {
-    /// The write that creates a typed object.
-    pub(crate) fn create(object: &impl Serialize) -> Self {
-        Self::Create(json::to_value(object))
-    }
-
-    /// The write that replaces the observed version of a typed object.
-    pub(crate) fn update(object: &impl Serialize) -> Self {
-        Self::Update(json::to_value(object))
-    }
-
-    /// The write that deletes a typed object.
-    pub(crate) fn delete(object: &impl Serialize) -> Self {
-        Self::Delete(json::to_value(object))
-    }
-
-    /// The write that replaces the add-on's status.
-    pub(crate) fn status(status: &impl Serialize) -> Self {
-        Self::Status(json::to_value(status))
-    }
-}
-
 /// The result of a pass.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// The writes, in order. The first failure stops the pass. After any write the add-on gets another pass.
+    /// A deletion takes the object with its UID in any version. [`own`] makes the writes to the add-on itself.
     pub writes: Vec<Write>,
     /// The time until the next pass, if no watch reports a change before.
     pub again: Option<Duration>,
@@ -167,7 +121,7 @@ impl<'a> Pass<'a> {
         let mut pass = Self { kind, metadata, name, namespace, project, config, now, plan: Plan::default() };
         if !pass.is_deleted() && !pass.has_finalizer() {
             let finalizers = metadata.finalizers.clone().unwrap_or_default();
-            pass.write(Write::Finalizers([finalizers, vec![FINALIZER.into()]].concat()));
+            pass.write(own::finalizers([finalizers, vec![FINALIZER.into()]].concat()));
         }
         pass
     }
@@ -220,7 +174,7 @@ impl<'a> Pass<'a> {
 
     /// Records an Event. It belongs after the write that keeps the next pass from repeating it.
     pub fn event(&mut self, is_warning: bool, reason: &str, message: impl Into<String>) {
-        self.write(Write::Event { is_warning, reason: reason.into(), message: message.into() });
+        self.write(own::event(is_warning, reason, message));
     }
 
     /// Ends the pass by removing our finalizer, so that Kubernetes completes the add-on's deletion.
@@ -228,7 +182,7 @@ impl<'a> Pass<'a> {
         let (ours, others): (Vec<_>, _) =
             self.metadata.finalizers.iter().flatten().cloned().partition(|one| one == FINALIZER);
         if !ours.is_empty() {
-            self.write(Write::Finalizers(others));
+            self.write(own::finalizers(others));
         }
         self.plan
     }
@@ -244,7 +198,7 @@ impl<'a> Pass<'a> {
     ) -> Plan {
         let event = tell(common(&mut status), state, self.metadata, self.now);
         if old != Some(&status) {
-            self.write(Write::status(&status));
+            self.write(own::status(&status));
             self.plan.writes.extend(event);
         }
         // Pods cannot be watched in the whole cluster. The failure of a ready pod shows in its StatefulSet.
@@ -268,11 +222,7 @@ pub fn tell(status: &mut AddonStatus, state: &State, metadata: &ObjectMeta, now:
     // `Ready` comes first, as in all our kinds.
     status.conditions.sort_by_key(|condition| condition.type_ != READY);
     (status.phase, status.observed_generation) = (Some(format!("{:?}", state.phase)), metadata.generation);
-    has_new_reason.then(|| Write::Event {
-        is_warning: state.phase == Phase::Failed,
-        reason: state.reason.into(),
-        message,
-    })
+    has_new_reason.then(|| own::event(state.phase == Phase::Failed, state.reason, message))
 }
 
 /// The state of an add-on that needs the name of an object which belongs to something else.

@@ -8,13 +8,14 @@ use bko_apps_core::api::{AddonStatus, Resources, SizeTrial};
 use bko_apps_core::config::Config;
 use bko_apps_core::fit::{self, DOES_NOT_FIT};
 use bko_apps_core::quantity::Amounts;
+use bko_base::write::Write;
 use bko_base::{condition, json};
 use bko_workload::fields::{node_name, pod_condition};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::pass::{Pass, Plan, State, WHILE_UNWATCHED, Write};
+use crate::pass::{Pass, Plan, State, WHILE_UNWATCHED};
 use crate::size::{self, Wanted};
 
 /// The condition of an add-on that runs with another size than its spec names.
@@ -54,7 +55,9 @@ pub fn grows(old: &[Resources], new: &[Resources]) -> bool {
 /// Whether a plan reserves more than the servers in the `old` status do.
 pub fn needs_capacity(plan: &Plan, old: &AddonStatus) -> bool {
     plan.writes.iter().any(|write| match write {
-        Write::Status(new) => json::from_value::<AddonStatus>(new).is_ok_and(|new| grows(&old.servers, &new.servers)),
+        Write::Status(new) => {
+            json::from_value::<AddonStatus>(&new["status"]).is_ok_and(|new| grows(&old.servers, &new.servers))
+        }
         _ => false,
     })
 }

@@ -6,11 +6,12 @@
 
 use bko_apps_core::api::{AddonStatus, annotation};
 use bko_apps_core::preview::sleep::{SLEEPING, is_idle, is_sleeping};
+use bko_base::write::Write;
 use bko_workload::live;
 use bko_workload::operators::cloudnative_pg;
 use serde_json::Value;
 
-use crate::pass::{Pass, Phase, State, Write};
+use crate::pass::{Pass, Phase, State};
 
 /// The annotation that, with the value `on`, makes CloudNativePG stop a Cluster's pods and keep its disks.
 pub(crate) const HIBERNATION: &str = "cnpg.io/hibernation";

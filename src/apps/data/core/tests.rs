@@ -10,12 +10,13 @@ mod slots;
 
 use bko_apps_core::api::{App, Postgres, Redis, Release, ReleaseSpec};
 use bko_apps_core::config::Config;
+use bko_base::write::Write;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::backups::dump::Jobs;
-use crate::pass::{Plan, Write};
+use crate::pass::Plan;
 use crate::postgres::{self, Certificate};
 use crate::project::{Project, released, text};
 use crate::redis;
@@ -53,9 +54,9 @@ impl World {
     fn carry_out(&mut self, write: Write) {
         let is_deletion = matches!(write, Write::Delete(_));
         match write {
-            Write::Finalizers(all) => self.addon["metadata"]["finalizers"] = json!(all),
-            Write::Status(status) => self.addon["status"] = status,
-            Write::Event { .. } => {}
+            Write::Patch(fields) => self.addon["metadata"]["finalizers"] = fields["metadata"]["finalizers"].clone(),
+            Write::Status(new) => self.addon["status"] = new["status"].clone(),
+            Write::Event(_) => {}
             Write::Create(new) | Write::Update(new) | Write::Attempt(new) | Write::Delete(new) => {
                 let (Project { secrets, objects, .. }, name) = (&mut self.project, new["metadata"]["name"].clone());
                 if new["kind"] == "Secret" {
@@ -66,6 +67,7 @@ impl World {
                     objects.extend((!is_deletion).then_some(new));
                 }
             }
+            other => panic!("{other:?}"),
         }
     }
 

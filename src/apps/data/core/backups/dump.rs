@@ -24,6 +24,7 @@ mod task;
 
 use bko_apps_core::api::{DataStatus, DatabaseLog};
 use bko_apps_core::backup_source::BackupSource;
+use bko_base::write::Write;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 pub use self::copy::Source;
@@ -34,7 +35,7 @@ pub use self::log::{LOG, has_failed as has_log_failed, trouble as log_trouble};
 use self::method::{Dump, DumpPass};
 pub use self::streamer::{LOG_OF, ROLE, Streamers};
 use super::{history, planner};
-use crate::pass::{Pass, State, Write};
+use crate::pass::{Pass, State};
 
 /// What a pass over a database's backups has decided.
 pub(crate) struct Decided<'a> {

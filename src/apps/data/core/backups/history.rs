@@ -7,6 +7,7 @@
 
 use bko_apps_core::api::{DataStatus, DatabaseBackup, DatabaseLog};
 use bko_base::printable;
+use bko_base::write::Write;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -15,7 +16,7 @@ use crate::dump::job::LISTED;
 use crate::dump::{self, PROVED, UNPROVED};
 use crate::job_failure::Failure;
 use crate::jobs::{Outcome, Progress};
-use crate::pass::Write;
+use crate::own;
 
 const LISTED_BASES: usize = 10;
 /// The newest entries are never trimmed, because the delay of a retry is computed from them.
@@ -155,7 +156,7 @@ impl<'a> History<'a> {
         }
         let reason = format!("{}{}", self.noun, phase.name());
         let message = printable::line(&message, MAX_MESSAGE_CHARS);
-        Some(Write::Event { is_warning: phase != BackupPhase::Proved, reason, message })
+        Some(own::event(phase != BackupPhase::Proved, reason, message))
     }
 
     /// Forgets all backups, after the backup location has changed. A request that was running is answered again.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bko_apps_core::api::DataStatus;
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Config;
+use bko_base::write::Write;
 use bko_base::{condition, printable};
 use bko_workload::fields::MetadataExt as _;
 use jiff::Timestamp;
@@ -15,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::planner::Method;
 use crate::dump::listing::{self, Listing};
-use crate::pass::Write;
+use crate::own;
 
 /// The longest message of a condition or an Event.
 pub(super) const MAX_MESSAGE_CHARS: usize = 1000;
@@ -72,7 +73,7 @@ impl<'a, M: Method<'a>> BackupPass<'a, M> {
     /// Records an Event after the status.
     pub(super) fn event(&mut self, is_warning: bool, reason: &str, message: &str) {
         let message = printable::line(message, MAX_MESSAGE_CHARS);
-        self.after.push(Write::Event { is_warning, reason: reason.into(), message });
+        self.after.push(own::event(is_warning, reason, message));
     }
 
     /// A condition as it was before this pass.

@@ -9,7 +9,7 @@ use bko_base::{condition, dns};
 use jiff::Timestamp;
 
 use super::pass::BackupPass;
-use crate::pass::Write;
+use crate::own;
 use crate::{dump, names};
 
 /// The backup that a restore asks for.
@@ -46,5 +46,5 @@ pub(super) fn describe(origin: &str, contents: &str, warning: Option<&str>) -> S
 /// Ends a restore with the condition `Restored` and an Event.
 pub(super) fn succeed<M>(pass: &mut BackupPass<'_, M>, is_warning: bool, message: String) {
     condition::set(&mut pass.conditions, condition::new(RESTORED, true, RESTORED, &message, None, pass.now));
-    pass.after.push(Write::Event { is_warning, reason: RESTORED.into(), message });
+    pass.after.push(own::event(is_warning, RESTORED, message));
 }

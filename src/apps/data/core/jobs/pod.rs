@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bko_apps_core::config::Config;
 use bko_base::json;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{self, mount, restricted_container, strings};
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
@@ -21,7 +22,6 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Serialize;
 
 use crate::dump::job::WORK;
-use crate::pass::Write;
 
 /// The user and group of the servers in the official images of PostgreSQL and Redis. `initdb` needs a known user.
 pub(crate) const USER: i64 = 999;

@@ -3,6 +3,7 @@
 //! In: the project's Secrets. Out: the seed, or the write that creates its Secret. IO: none.
 
 use bko_apps_core::api::label;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{metadata, string_map};
 use k8s_openapi::api::core::v1::Secret;
@@ -10,7 +11,6 @@ use k8s_openapi::api::core::v1::Secret;
 use crate::dump::{SEED, SEED_SECRET};
 use crate::job_failure::Failure;
 use crate::names::MANAGED_BY;
-use crate::pass::Write;
 
 /// Finds the seed, the random value behind a project's backup keys and folders, among the project's Secrets.
 pub(crate) fn find(secrets: &[Secret]) -> Result<&[u8], Failure> {

@@ -8,6 +8,7 @@
 use bko_apps_core::api::{API_VERSION, annotation, label};
 use bko_base::json;
 use bko_base::object::Live;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::{live, no_op, owner, parts};
 use k8s_openapi::api::core::v1::Secret;
@@ -16,7 +17,7 @@ use k8s_openapi::{ByteString, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Pass, State, Write, hash, name_taken};
+use super::{Pass, State, hash, name_taken};
 use crate::names::MANAGED_BY;
 
 impl<'a> Pass<'a> {

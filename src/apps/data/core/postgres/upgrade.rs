@@ -16,6 +16,7 @@ use std::time::Duration;
 use bko_apps_core::api::{DatabaseBackup, DatabaseLog, Postgres, PostgresStatus};
 use bko_base::json;
 use bko_base::object::Live;
+use bko_base::write::Write;
 use bko_workload::live;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodSpec;
@@ -26,7 +27,7 @@ pub use self::record::{Action, CONDITION, FORMAT, REQUEST, Request, Stage, progr
 use self::record::{RECORD, Record};
 use super::spec::VERSION;
 use crate::backups::history;
-use crate::pass::{Pass, Phase, State, Write};
+use crate::pass::{Pass, Phase, State};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const PINNED: &str = "spec.version was set during the request: pause the tool that manages this object";

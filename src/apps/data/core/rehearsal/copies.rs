@@ -7,6 +7,7 @@ use bko_apps_core::api::{DatabaseReport, Postgres, RehearsalStep, Release, Relea
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::validate::RELEASE;
 use bko_base::json;
+use bko_base::write::Write;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -18,7 +19,6 @@ use crate::backups::dump::{DatabaseToCopy, Load};
 use crate::dump::{self, PROVED};
 use crate::jobs::state::ObservedJob;
 use crate::jobs::{self, Progress};
-use crate::pass::Write;
 
 /// Waits until each database has a verified dump that is recent enough. A pull request's preview that copies another
 /// app's database uses the dumps of that database.

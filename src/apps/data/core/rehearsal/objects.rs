@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bko_apps_core::api::{API_VERSION, label};
 use bko_apps_core::private_images::add_pull_secrets;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::{owner, parts};
 use k8s_openapi::api::batch::v1::Job;
@@ -17,7 +18,6 @@ use super::planner::Planner;
 use super::restart;
 use crate::jobs;
 use crate::names::MANAGED_BY;
-use crate::pass::Write;
 
 /// How long Kubernetes keeps a finished Job, in case no controller deletes it.
 const TTL_SECONDS: i32 = 1800;

@@ -13,6 +13,7 @@ use bko_apps_core::config::Config;
 use bko_apps_core::project::keyed;
 use bko_apps_core::quantity::seconds;
 use bko_base::printable;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
@@ -21,7 +22,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::backups::dump::{DatabaseToCopy, Jobs, Source};
-use crate::pass::{self, Pass, Write};
+use crate::pass::{self, Pass};
 use crate::project::Project;
 
 /// The timeout of the step `Backup`, and also of the step `Restore`.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::{READY, Rehearsal, RehearsalPhase, RehearsalStep, Release};
 use bko_apps_core::config::Config;
+use bko_base::write::Write;
 use bko_base::{condition, elapsed, printable};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -16,7 +17,7 @@ use k8s_openapi::api::core::v1::Secret;
 use super::planner::{Log, Observed, Plan, Planner, StepResult, StepState, Stop, fail};
 use super::{checks, copies, head_start, isolation, job_state, migration, restart, server_pods};
 use crate::jobs;
-use crate::pass::Write;
+use crate::own;
 
 /// Plans the next writes of a rehearsal.
 ///
@@ -162,7 +163,7 @@ fn finish(mut planner: Planner<'_>, progress: Option<String>) -> Plan {
     condition::set(&mut status.conditions, condition::new(READY, has_passed, &reason, &message, None, planner.now));
     (status.phase, status.observed_generation) = (Some(phase), generation);
     if planner.rehearsal.status.as_ref() != Some(&planner.status) {
-        planner.plan.writes.push(Write::status(&planner.status));
+        planner.plan.writes.push(own::status(&planner.status));
     }
     // Pods cannot be watched in the whole cluster, so the controller polls.
     let is_young = phase == RehearsalPhase::Running && planner.age(planner.status.step_since.as_ref()) < 60;

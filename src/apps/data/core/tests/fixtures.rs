@@ -7,6 +7,7 @@ mod setups;
 mod store;
 
 use bko_apps_core::config::Config;
+use bko_base::write::Write;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -15,7 +16,7 @@ use self::store::Store;
 pub(super) use self::store::decode;
 use crate::backups::dump::Source;
 pub(super) use crate::names::BACKUP_NAMESPACE as BACKUPS;
-use crate::pass::{Plan, Write};
+use crate::pass::Plan;
 
 /// The namespace of the app "shop".
 pub(super) const PROJECT: &str = "app-shop";
@@ -72,9 +73,10 @@ impl Scenario {
             Write::Create(object) => self.store.create(object.clone(), self.now),
             Write::Update(object) | Write::Attempt(object) => self.store.update(object.clone()),
             Write::Delete(object) => self.store.delete(&object["metadata"]["uid"]),
-            Write::Finalizers(finalizers) => self.subject["metadata"]["finalizers"] = json!(finalizers),
-            Write::Status(status) => self.subject["status"] = status.clone(),
-            Write::Event { .. } => {}
+            Write::Patch(fields) => self.subject["metadata"]["finalizers"] = fields["metadata"]["finalizers"].clone(),
+            Write::Status(new) => self.subject["status"] = new["status"].clone(),
+            Write::Event(_) => {}
+            other => panic!("{other:?}"),
         }
     }
 

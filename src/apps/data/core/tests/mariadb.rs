@@ -2,11 +2,11 @@
 
 use bko_apps_core::api::annotation;
 use bko_base::json;
+use bko_base::write::Write;
 use serde_json::{Value, json};
 
 use super::{BEGIN, World};
 use crate::dump::job::Order;
-use crate::pass::Write;
 use crate::project::text;
 
 fn uri(world: &World) -> String {

@@ -8,10 +8,10 @@ mod rehearsals;
 mod storage;
 mod yaml;
 
+use bko_base::write::Write;
 use serde_json::{Value, json};
 
 use super::fixtures::Scenario;
-use crate::pass::Write;
 
 /// Compares the objects that were written since the last call with a snapshot. Statuses and Events are left out.
 fn assert_writes(name: &str, scenario: &mut Scenario) {
@@ -29,7 +29,8 @@ fn describe(write: Write) -> Option<Value> {
             let metadata = &object["metadata"];
             Some(json!({"delete": [object["apiVersion"], object["kind"], metadata["namespace"], metadata["name"]]}))
         }
-        Write::Finalizers(_) | Write::Status(_) | Write::Event { .. } => None,
+        Write::Patch(_) | Write::Status(_) | Write::Event(_) => None,
+        other => panic!("{other:?}"),
     }
 }
 

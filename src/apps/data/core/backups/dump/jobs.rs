@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bko_apps_core::priority::Rank;
 use bko_base::json;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{metadata, string_map};
 use jiff::SignedDuration;
@@ -25,7 +26,7 @@ use crate::job_failure::{Failure, Reason};
 use crate::jobs::state::{ObservedJob, Timeouts, decode_report};
 use crate::jobs::{Outcome, Progress, pod, preemption, seed, slots};
 use crate::names::{self, BACKUP_NAMESPACE, DUMP_OF};
-use crate::pass::{Pass, Write, hash};
+use crate::pass::{Pass, hash};
 use crate::project::text;
 
 /// The label of a Job and its pod that holds the uid of their database or rehearsal.

@@ -7,6 +7,7 @@
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::priority::Rank;
 use bko_base::json;
+use bko_base::write::Write;
 use bko_workload::{job, owner, parts};
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, Probe};
@@ -20,7 +21,7 @@ use crate::dump::job::{KEY, LOG_URL, LogOrder, Order};
 use crate::job_failure::Failure;
 use crate::jobs::{Progress, pod, seed, state};
 use crate::names::{BACKUP_NAMESPACE, DUMP_OF};
-use crate::pass::{Pass, Write, hash};
+use crate::pass::{Pass, hash};
 use crate::postgres::replication;
 
 /// The label of a streamer and its pod that holds the database's name.

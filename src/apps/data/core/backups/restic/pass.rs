@@ -4,6 +4,7 @@
 
 use bko_apps_core::api::{AddonStatus, BucketStatus, RedisStatus, VolumeStatus};
 use bko_apps_core::backup_source::Details;
+use bko_base::write::Write;
 use k8s_openapi::api::batch::v1::Job;
 use serde::Serialize;
 
@@ -11,7 +12,8 @@ use super::observed::Observed;
 use super::site::Site;
 use crate::backups::pass::BackupPass;
 use crate::jobs::pod;
-use crate::pass::{Plan, Write};
+use crate::own;
+use crate::pass::Plan;
 use crate::restic::Kind;
 
 /// A pass over the backups of a volume, a bucket or a Redis.
@@ -57,7 +59,7 @@ impl<'a> ResticPass<'a> {
     }
 
     pub(super) fn create(&mut self, object: &impl Serialize) {
-        self.method.plan.writes.push(Write::create(object));
+        self.method.plan.writes.push(Write::Create(bko_base::json::to_value(object)));
     }
 
     /// Completes the plan, or returns `None` if the project's pods, releases and quotas must be read first. Unused Jobs
@@ -83,15 +85,15 @@ impl<'a> ResticPass<'a> {
         let (conditions, data) = (self.conditions.clone(), self.data.clone());
         Some(match &self.source.details {
             Details::Volume(volume) => {
-                Write::status(&VolumeStatus { conditions, data, ..volume.status.clone().unwrap_or_default() })
+                own::status(&VolumeStatus { conditions, data, ..volume.status.clone().unwrap_or_default() })
             }
-            Details::Redis(store) => Write::status(&RedisStatus {
+            Details::Redis(store) => own::status(&RedisStatus {
                 addon: AddonStatus { conditions, ..store.status.clone().unwrap_or_default().addon },
                 data,
             }),
             Details::Bucket(bucket) => {
                 let old = bucket.status.clone().unwrap_or_default();
-                Write::status(&BucketStatus { addon: AddonStatus { conditions, ..old.addon.clone() }, data, ..old })
+                own::status(&BucketStatus { addon: AddonStatus { conditions, ..old.addon.clone() }, data, ..old })
             }
             Details::Database(_) => return None,
         })

@@ -1,9 +1,9 @@
 //! A database of CloudNativePG. The test plays the operator.
 
+use bko_base::write::Write;
 use serde_json::{Value, json};
 
 use super::world::{BEGIN, World, read};
-use crate::pass::Write;
 use crate::postgres::{Certificate, plan};
 
 const CLAIM: &str = "PersistentVolumeClaim";
@@ -88,7 +88,8 @@ fn a_cluster_grows_only_after_its_claims() {
     assert_eq!(sizes(world.one("Cluster")), json!(["512Mi", true, "64MB", "128MB"]));
     world.database["spec"]["storage"] = json!("20Gi");
     let all = writes(&world);
-    let [Write::Attempt(claim), Write::Status(status)] = &all[..] else { panic!("{all:?}") };
+    let [Write::Attempt(claim), Write::Status(own)] = &all[..] else { panic!("{all:?}") };
+    let status = &own["status"];
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "20Gi");
     assert!(status["phase"] == "Ready" && status.to_string().contains("is still 512Mi instead of 20Gi"), "{status}");
     world.settle();

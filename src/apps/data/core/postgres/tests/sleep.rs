@@ -3,10 +3,10 @@
 use bko_apps_core::api::{App, annotation};
 use bko_apps_core::preview::sleep::IDLE;
 use bko_base::condition;
+use bko_base::write::Write;
 use serde_json::json;
 
 use super::world::{World, read};
-use crate::pass::Write;
 use crate::postgres::{Certificate, plan};
 use crate::project::Project;
 
@@ -19,9 +19,9 @@ fn idle_pass(world: &mut World) -> usize {
     let writes = plan(&read(&world.database), &project, &new, &world.jobs(), &world.config, world.now).writes;
     for write in &writes {
         match write {
-            Write::Status(status) => world.database["status"] = status.clone(),
+            Write::Status(new) => world.database["status"] = new["status"].clone(),
             Write::Create(object) | Write::Update(object) => world.put(object.clone()),
-            Write::Event { .. } => {}
+            Write::Event(_) => {}
             other => panic!("{other:?}"),
         }
     }

@@ -3,6 +3,7 @@
 use bko_apps_core::api::Postgres;
 use bko_apps_core::config::{Config, Place};
 use bko_apps_core::fit::Capacity;
+use bko_base::write::Write;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use serde::de::DeserializeOwned;
@@ -12,7 +13,6 @@ use crate::backups::dump::{Jobs, Source, log_trouble};
 use crate::dump::job::{Order, Report};
 use crate::dump::listing::{self, Listing, Log};
 use crate::names::BACKUP_NAMESPACE;
-use crate::pass::Write;
 use crate::postgres::{Certificate, plan};
 use crate::project::{Project, text};
 
@@ -126,12 +126,15 @@ impl World {
             }
             for write in writes {
                 match write {
-                    Write::Finalizers(all) => self.database["metadata"]["finalizers"] = json!(all),
-                    Write::Status(status) => self.database["status"] = status,
+                    Write::Patch(fields) => {
+                        self.database["metadata"]["finalizers"] = fields["metadata"]["finalizers"].clone()
+                    }
+                    Write::Status(new) => self.database["status"] = new["status"].clone(),
                     Write::Update(new) if new["kind"] == "Postgres" => self.database = new,
                     Write::Create(new) | Write::Update(new) | Write::Attempt(new) => self.put(new),
                     Write::Delete(gone) => self.remove(&gone),
-                    Write::Event { .. } => {}
+                    Write::Event(_) => {}
+                    other => panic!("{other:?}"),
                 }
             }
         }

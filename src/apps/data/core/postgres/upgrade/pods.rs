@@ -3,6 +3,7 @@
 //! In: a [`Record`], and the observed Jobs and pods. Out: pod specs, writes of Jobs, and outcomes. IO: none.
 
 use bko_apps_core::private_images::add_pull_secrets;
+use bko_base::write::Write;
 use bko_workload::fields::MetadataExt as _;
 use bko_workload::parts::{self, variable};
 use bko_workload::single_server::{shell, variable_value};
@@ -14,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::record::{Record, Stage};
 use crate::jobs::state::{ObservedJob, POD_START_TIMEOUT, Timeouts};
 use crate::jobs::{Outcome, pod};
-use crate::pass::{Pass, Write, hash};
+use crate::pass::{Pass, hash};
 use crate::server::DISK;
 use crate::size;
 

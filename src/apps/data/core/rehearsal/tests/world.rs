@@ -2,13 +2,13 @@
 
 use bko_apps_core::api::{Rehearsal, RehearsalPhase, RehearsalStatus};
 use bko_apps_core::config::Config;
+use bko_base::write::Write;
 use jiff::{SignedDuration, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::dump::job::Report;
 use crate::names::BACKUP_NAMESPACE;
-use crate::pass::Write;
 use crate::rehearsal::{Observed, plan};
 
 pub(super) const PROJECT: &str = "app-shop";
@@ -199,7 +199,7 @@ impl World {
 
     fn write(&mut self, write: Write) {
         match write {
-            Write::Status(status) => self.rehearsal.status = Some(read(&status)),
+            Write::Status(new) => self.rehearsal.status = Some(read(&new["status"])),
             Write::Delete(object) => {
                 // A Job's pod and Secret have its name here.
                 let (name, keeps_pods) = (&object["metadata"]["name"], self.keeps_pods);

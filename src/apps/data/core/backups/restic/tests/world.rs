@@ -3,13 +3,13 @@
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::reconcile::Settings;
+use bko_base::write::Write;
 use jiff::{SignedDuration, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::backups::restic::{Observed, Side, Site, plan};
 use crate::names::BACKUP_NAMESPACE as TRUSTED;
-use crate::pass::Write;
 use crate::restic::Contents;
 use crate::restic::job::{Order, Report};
 
@@ -114,7 +114,7 @@ impl World {
             }
             for write in writes {
                 match write {
-                    Write::Status(status) => self.object["status"] = status,
+                    Write::Status(new) => self.object["status"] = new["status"].clone(),
                     Write::Create(mut new) => {
                         let metadata = &mut new["metadata"];
                         metadata["uid"] = json!(format!("{} {}", metadata["namespace"], metadata["name"]));

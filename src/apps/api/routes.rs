@@ -23,7 +23,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         crate::routing::api::hosts::endpoints,
         crate::data::api::volumes::endpoints,
         crate::data::api::addons::endpoints,
-        crate::data::api::data::endpoints,
+        crate::data::api::backups::endpoints,
         crate::logs::api::drains::endpoints,
         crate::monitoring::api::endpoints,
         crate::projects::api::views::endpoints,

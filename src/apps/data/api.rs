@@ -1,7 +1,7 @@
 //! The endpoints of add-ons and volumes.
 
 pub(crate) mod addons;
-pub(crate) mod data;
+pub(crate) mod backups;
 pub(crate) mod restore_points;
 pub(crate) mod sockets;
 pub(crate) mod volumes;

@@ -1,7 +1,7 @@
 //! The verbs of add-ons and volumes.
 
 pub(crate) mod addons;
-pub(crate) mod data;
+pub(crate) mod backups;
 pub(crate) mod download;
 pub(crate) mod safety;
 pub(crate) mod tunnel;

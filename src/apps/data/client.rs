@@ -14,11 +14,11 @@ use crate::api::Backend;
 use crate::data::api::addons::{
     BACK_UP_DATABASE, BackupRequest, CREATE_RESOURCE, GET_RESOURCE, LIST_RESOURCES, NewResource, RESTORE_DATABASE,
 };
-use crate::data::api::data::{BACK_UP_DATA, GET_DATA};
+use crate::data::api::backups::{BACK_UP_DATA, GET_DATA};
 use crate::data::ops::addons::backups::Restore;
 use crate::data::ops::addons::spec::Wanted;
 use crate::data::ops::addons::{self, Resource};
-use crate::data::ops::data::{self, Data};
+use crate::data::ops::backups::{self, Data};
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
 
 /// What one look at an add-on has shown.
@@ -134,7 +134,7 @@ impl Backend {
         limit: Duration,
     ) -> Outcome<DatabaseBackup> {
         let look = |data: Option<Data>| {
-            let Data { backups, phase, message, .. } = data.ok_or_else(|| data::absent(kind, name))?;
+            let Data { backups, phase, message, .. } = data.ok_or_else(|| backups::absent(kind, name))?;
             let running = backups.iter().find(|one| one.phase == "Running");
             let running = running.map(|one| {
                 format!("backup {}: {}", one.name, one.message.as_deref().unwrap_or("the backup is running"))
@@ -157,7 +157,7 @@ impl Backend {
     /// Waits until one holds the backup that it is made of. It fails as soon as that does.
     pub(crate) async fn until_restored(&self, kind: DataKind, name: &str, limit: Duration) -> Outcome<Data> {
         let look = |data: Option<Data>| {
-            let data = data.ok_or_else(|| data::absent(kind, name))?;
+            let data = data.ok_or_else(|| backups::absent(kind, name))?;
             match data.phase.as_str() {
                 "Ready" | "Bound" if data.restored.is_some() => Ok(Look::Done(data)),
                 "Restoring" => Ok(Look::Working(data.message)),

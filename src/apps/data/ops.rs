@@ -2,7 +2,7 @@
 
 pub mod addons;
 pub(crate) mod bindings;
-pub(crate) mod data;
+pub(crate) mod backups;
 pub(crate) mod disk_limit;
 pub(crate) mod restore_points;
 pub(crate) mod safety;

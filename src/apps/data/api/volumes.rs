@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::console::open;
 use crate::api::routes::Events;
 use crate::api::{Reported, Versioned, Wait};
-use crate::data::ops::data::BackupSettings;
+use crate::data::ops::backups::BackupSettings;
 use crate::data::ops::volumes;
 use crate::ops::{Outcome, usage, version};
 

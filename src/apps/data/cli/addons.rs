@@ -20,7 +20,7 @@ use bko_runtime::duration::at_most_an_hour;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::data::AcceptArgs;
+use super::backups::AcceptArgs;
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::addons::{DELETE_RESOURCE, ResourceDeletion, UPDATE_RESOURCE};

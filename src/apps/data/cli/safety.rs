@@ -11,7 +11,7 @@ use bko_engine::cluster::Cluster;
 use serde_json::json;
 
 use crate::cli::session::{Cli, age, cell};
-use crate::data::api::data::{LIST_DATA, LIST_PROJECT_DATA};
+use crate::data::api::backups::{LIST_DATA, LIST_PROJECT_DATA};
 use crate::data::ops::safety::{ARCHIVE, Objects, Piece, Safety, State};
 use crate::ops::{Outcome, usage};
 

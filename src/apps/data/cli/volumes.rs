@@ -9,12 +9,12 @@ use clap::Subcommand;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::data::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
+use super::backups::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
 use crate::api::{Backend, Wait};
 use crate::cli::session::{Cli, age, cell};
-use crate::data::api::data::CHANGE_DATA_BACKUPS;
+use crate::data::api::backups::CHANGE_DATA_BACKUPS;
 use crate::data::api::volumes::{CREATE_VOLUME, DELETE_VOLUME, LIST_VOLUMES, NewVolume, RESIZE_VOLUME, VolumeSize};
-use crate::data::ops::data::BackupSettings;
+use crate::data::ops::backups::BackupSettings;
 use crate::monitoring::api::LIST_VOLUME_USE;
 use crate::monitoring::ops::metrics::VolumeUse;
 use crate::ops::{Outcome, ready, usage};

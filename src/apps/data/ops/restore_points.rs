@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::addons::backups::{self, Restore};
 use super::addons::{self, Resource};
-use super::data::update_copies;
+use super::backups::update_copies;
 use crate::deploy::ops::change::Change;
 use crate::deploy::ops::order::Submitted;
 use crate::deploy::ops::rollback;

@@ -7,7 +7,7 @@ use crate::api::Reported;
 use crate::api::console::open;
 use crate::api::routes::Events;
 use crate::data::api::addons::BackupRequest;
-use crate::data::ops::data::update_backups::{self, Progress};
+use crate::data::ops::backups::update_backups::{self, Progress};
 use crate::deploy::api::bodies::check_text;
 use crate::deploy::ops::image_updates::{self, Plan, Update};
 use crate::deploy::ops::order::Submitted;

@@ -13,7 +13,7 @@ use super::follow::ChangeArgs;
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::addons::BackupRequest;
-use crate::data::ops::data::update_backups::{Progress, WITHOUT_BACKUP};
+use crate::data::ops::backups::update_backups::{Progress, WITHOUT_BACKUP};
 use crate::deploy::api::updates::{BACK_UP_FOR_UPDATE, GET_UPDATE, LIST_UPDATE_BACKUPS, UPDATE_IMAGES};
 use crate::deploy::ops::image_updates::{ImageState, NewDigest, Plan, Update};
 use crate::ops::{Outcome, POLL_INTERVAL, failed, instant};

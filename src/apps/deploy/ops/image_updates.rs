@@ -20,7 +20,7 @@ use super::change::Change;
 use super::deploy::Deploy;
 use super::follow::Goal;
 use super::order::Submitted;
-use crate::data::ops::data::update_backups::{self, DataName};
+use crate::data::ops::backups::update_backups::{self, DataName};
 use crate::data::ops::switches;
 use crate::ops::context::{Context, Outcome, refused, usage};
 use crate::repositories::ops::credentials::Asker;

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::{SharedVerb, WaitArgs};
 use crate::cli::session::Cli;
-use crate::data::cli::data::{BackupFlags, DataVerb, FetchArgs, RestoreArgs};
+use crate::data::cli::backups::{BackupFlags, DataVerb, FetchArgs, RestoreArgs};
 use crate::data::ops::addons::spec::Wanted;
 use crate::ops::Outcome;
 

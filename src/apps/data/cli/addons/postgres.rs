@@ -14,7 +14,7 @@ use super::upgrade::{self, UpgradeArgs};
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown};
 use crate::cli::session::Cli;
 use crate::data::api::addons::{BackupRequest, LIST_DATABASE_BACKUPS};
-use crate::data::cli::data::show_finished;
+use crate::data::cli::backups::show_finished;
 use crate::data::ops::addons::backups::{Restore, with_extensions};
 use crate::data::ops::addons::spec::Wanted;
 use crate::deploy::cli::file;

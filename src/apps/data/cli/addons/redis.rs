@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs};
 use crate::cli::session::Cli;
-use crate::data::cli::data::{BackupFlags, DataVerb, RestoreArgs};
+use crate::data::cli::backups::{BackupFlags, DataVerb, RestoreArgs};
 use crate::ops::Outcome;
 
 #[derive(Subcommand)]

@@ -125,7 +125,7 @@ pub(crate) async fn restore_of(ctx: &Context, kind: AddonKind, from: &str, resto
     if is_in_place {
         let recovery = json!({"from": from, "backup": backup, "targetTime": time, "skipErrors": skip_errors});
         if is_lost {
-            crate::data::ops::data::lost::answer(ctx, kind.into(), from, recovery).await?;
+            crate::data::ops::backups::lost::answer(ctx, kind.into(), from, recovery).await?;
         } else {
             patch(ctx, kind, from, json!({"spec": {"recovery": recovery}})).await?;
         }

@@ -13,11 +13,11 @@ use super::addons::{WaitArgs, shown};
 use super::download;
 use crate::cli::session::Cli;
 use crate::data::api::addons::BackupRequest;
-use crate::data::api::data::{ACCEPT_EMPTY, BACK_UP_DATA, FETCH_FILE, GET_DATA, LIST_DATA_BACKUPS, RESTORE_DATA};
+use crate::data::api::backups::{ACCEPT_EMPTY, BACK_UP_DATA, FETCH_FILE, GET_DATA, LIST_DATA_BACKUPS, RESTORE_DATA};
 use crate::data::ops::addons::spec::Wanted;
-use crate::data::ops::data::fetch::Fetch;
-use crate::data::ops::data::restore::Restore;
-use crate::data::ops::data::{BackupSettings, Data};
+use crate::data::ops::backups::fetch::Fetch;
+use crate::data::ops::backups::restore::Restore;
+use crate::data::ops::backups::{BackupSettings, Data};
 use crate::ops::{Outcome, failed, refused};
 use crate::processes::cli::terminal;
 

@@ -10,9 +10,9 @@ use bko_base::clock::Clock;
 use crate::api::NoDetails;
 use crate::api::console::{Console, open};
 use crate::data::api::addons::BackupRequest;
-use crate::data::ops::data::fetch::{self, Fetch};
-use crate::data::ops::data::restore::{self, Restore};
-use crate::data::ops::data::{self, BackupSettings, Data};
+use crate::data::ops::backups::fetch::{self, Fetch};
+use crate::data::ops::backups::restore::{self, Restore};
+use crate::data::ops::backups::{self, BackupSettings, Data};
 use crate::data::ops::safety::{Objects, Safety};
 use crate::ops::{Outcome, because};
 
@@ -100,22 +100,22 @@ async fn of_project(call: Call) -> Outcome<Safety> {
 
 async fn get(call: Call) -> Outcome<Data> {
     let (kind, name) = named(&call)?;
-    data::get(&open(&call, drop).await?, kind, name).await
+    backups::get(&open(&call, drop).await?, kind, name).await
 }
 
 async fn configure(call: Call, body: BackupSettings) -> Outcome<Data> {
     let (kind, name) = named(&call)?;
-    data::configure(&open(&call, drop).await?, kind, name, &body).await
+    backups::configure(&open(&call, drop).await?, kind, name, &body).await
 }
 
 async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
     let (kind, name) = named(&call)?;
-    data::backups(&open(&call, drop).await?, kind, name).await
+    backups::backups(&open(&call, drop).await?, kind, name).await
 }
 
 async fn back_up(call: Call) -> Outcome<BackupRequest> {
     let (kind, name) = named(&call)?;
-    Ok(BackupRequest { request: data::ask_for(&open(&call, drop).await?, kind, name).await? })
+    Ok(BackupRequest { request: backups::ask_for(&open(&call, drop).await?, kind, name).await? })
 }
 
 async fn restore(call: Call, body: Restore) -> Outcome<Data> {
@@ -131,5 +131,5 @@ async fn file(call: Call, start: Fetch, mut socket: Socket) -> Outcome<NoDetails
 
 async fn accept_empty(call: Call) -> Outcome<NoDetails> {
     let (kind, name) = any(&call)?;
-    data::accept_empty(&open(&call, drop).await?, kind, name).await.map(|()| NoDetails {})
+    backups::accept_empty(&open(&call, drop).await?, kind, name).await.map(|()| NoDetails {})
 }

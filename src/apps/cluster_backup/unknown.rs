@@ -20,7 +20,7 @@ use serde_json::Value;
 use super::data_object::DataObject;
 use super::inventory::{self, Stored};
 use super::objects::{self, is, section};
-use crate::data::ops::addons::annotation_patch;
+use crate::data::ops::objects::annotation_patch;
 
 /// For how long the log of a deleted database may go on, while its final dump is taken.
 const DELETION_GRACE: SignedDuration = SignedDuration::from_mins(5);

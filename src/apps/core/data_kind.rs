@@ -240,6 +240,11 @@ impl DataKind {
         self.row().verb
     }
 
+    /// Whether it is an SQL database, which is backed up by dumps.
+    pub fn is_database(self) -> bool {
+        self.row().backup_method == BackupMethod::Dump
+    }
+
     /// The kind's resource, for a client that handles all kinds alike.
     pub fn resource(self) -> ApiResource {
         self.addon().map_or_else(|| ApiResource::erase::<Volume>(&()), AddonKind::resource)

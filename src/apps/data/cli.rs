@@ -3,6 +3,7 @@
 pub(crate) mod addons;
 pub(crate) mod backups;
 pub(crate) mod download;
+mod restore;
 pub(crate) mod safety;
 pub(crate) mod tunnel;
 pub(crate) mod volumes;

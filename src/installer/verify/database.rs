@@ -1,8 +1,8 @@
 //! The scratch app's database: a row goes in, and comes back from a backup. Shell.
 
-use bko_apps::data::ops::addons::backups::Restore;
 use bko_apps::data::ops::addons::server::Server;
-use bko_apps::data::ops::addons::spec::Wanted;
+use bko_apps::data::ops::addons::spec::NewResource;
+use bko_apps::data::ops::backups::restore::DatabaseRestore;
 use bko_apps::deploy::ops::order::Order;
 use bko_apps_core::api::{PostgresSpec, label};
 use bko_apps_core::bindings::AddonKind::Postgres;
@@ -49,7 +49,7 @@ pub(super) async fn create(app: &App<'_>) {
         if app.config.backup.log {
             app.scratch.note_dumps(app.trial).await?;
         }
-        app.backend.create_addon(Postgres, DATABASE, Wanted { spec, ..Wanted::default() }).await?;
+        app.backend.create_addon(NewResource { kind: Postgres, name: DATABASE.into(), spec, url: None }).await?;
         app.backend.until_ready(Postgres, DATABASE, app.trial.args.timeout).await?;
         Ok(format!("PostgreSQL {} is running on its disk", app.version))
     };
@@ -93,8 +93,7 @@ pub(super) async fn back_up(app: &App<'_>) {
     let (trial, backend, limit) = (app.trial, &app.backend, app.trial.args.timeout);
     let back_up = async {
         app.scratch.note_dumps(trial).await?;
-        let backup =
-            backend.until_dumped(Postgres, DATABASE, &backend.back_up(Postgres, DATABASE).await?, limit).await?;
+        let backup = backend.back_up(Postgres.into(), DATABASE, limit).await?;
         if backup.phase != PROVED {
             let why = backup.message.unwrap_or_default();
             return Err(failed(format!("the backup is {}: {why}", backup.phase)));
@@ -111,8 +110,8 @@ pub(super) async fn back_up(app: &App<'_>) {
 pub(super) async fn restore(app: &App<'_>) {
     let (trial, backend, limit) = (app.trial, &app.backend, app.trial.args.timeout);
     let restore = async {
-        let copy = Restore { name: COPY.into(), ..Restore::default() };
-        backend.restore(Postgres, DATABASE, copy).await?;
+        let copy = DatabaseRestore { name: COPY.into(), ..DatabaseRestore::default() };
+        backend.restore_database(Postgres, DATABASE, copy).await?;
         backend.until_ready(Postgres, COPY, limit).await?;
         expect_row(app, COPY).await?;
         Ok("a new database has the row from the backup".into())

@@ -1,6 +1,7 @@
 //! Gives the scratch app a volume, writes a file to it, and backs it up. Shell.
 
 use bko_apps::deploy::ops::order::Order;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::dump::PROVED;
 use bko_base::error::failed;
 use bko_workload::fields::MetadataExt as _;
@@ -47,7 +48,7 @@ async fn back_up(app: &App<'_>) -> Outcome<String> {
     let command = ["sh", "-c", &script].map(str::to_owned).into();
     api::exec(&app.trial.client, &app.scratch.project(), app.pod().await?.metadata.name(), command).await?;
 
-    let backup = app.backend.back_up_volume(VOLUME, app.trial.args.timeout).await?;
+    let backup = app.backend.back_up(DataKind::Volume, VOLUME, app.trial.args.timeout).await?;
     let message = backup.message.unwrap_or_default();
     if backup.phase != PROVED {
         return Err(failed(format!("the volume's backup is {}: {message}", backup.phase)));

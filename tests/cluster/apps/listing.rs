@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bko_apps::data::ops::addons::{self, listing};
+use bko_apps::data::ops::addons;
+use bko_apps::data::ops::backups::history;
 use bko_apps::ops::Context;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::{self, Config};
@@ -81,7 +82,8 @@ async fn leave(place: &Place, day: u32, key: &str, is_proved: bool) -> Result<()
 async fn story(project: &Project, s3: &S3) -> Result<()> {
     let ctx = &Context::new(project.platform.client.clone(), NAME, drop).map_err(|failure| anyhow!("{failure:?}"))?;
     let phases = async |name: &str| {
-        let all = listing::backups(ctx, name).await.map_err(|failure| anyhow!("{failure:?}"))?;
+        let all =
+            history::list(ctx, AddonKind::Postgres.into(), name).await.map_err(|failure| anyhow!("{failure:?}"))?;
         anyhow::Ok(Vec::from_iter(all.into_iter().map(|backup| backup.phase)))
     };
     let status = async || {
@@ -106,7 +108,7 @@ async fn story(project: &Project, s3: &S3) -> Result<()> {
 
     s3.set(Mode::Forbidden);
     ensure!(phases("db").await?.len() == 4, "the last list is gone");
-    let warning = status().await?[listing::WARNING].take();
+    let warning = status().await?[history::WARNING].take();
     ensure!(text(&warning).contains("403") && !text(&warning).contains("hush"), "{warning}");
     project.delete("Postgres", "db").await?;
     project.has_no("Postgres").await

@@ -6,33 +6,18 @@ use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
 use crate::api::Reported;
 use crate::api::console::open;
 use crate::api::routes::Events;
-use crate::data::ops::addons::backups::{self, Restore};
-use crate::data::ops::addons::spec::{self, Wanted};
+use crate::data::ops::addons::spec::{self, NewResource, ResourceSettings};
 use crate::data::ops::addons::upgrade::{self, DatabaseUpgrade, UpgradeRequest};
 use crate::data::ops::addons::{self, Resource, deletion};
+use crate::data::ops::backups::restore::{self, DatabaseRestore};
+use crate::data::ops::backups::{self, history};
 use crate::deploy::api::changes::submit;
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::ops::{Outcome, because, usage};
-
-/// An add-on to make. It has no `Debug`, since it may hold a password.
-#[derive(Deserialize, Serialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct NewResource {
-    /// Its kind.
-    pub kind: AddonKind,
-    /// Its name.
-    pub name: String,
-    /// Fields of its kind's spec.
-    #[serde(default)]
-    pub spec: Map<String, Value>,
-    /// For a database that runs elsewhere. It is kept in a Secret, and no answer holds it.
-    pub url: Option<String>,
-}
 
 /// How much of an add-on goes.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -86,7 +71,7 @@ pub(crate) const CREATE_RESOURCE: Operation<(), NewResource, Reported<Resource>>
 pub(crate) const GET_RESOURCE: Operation<(), (), Resource> =
     Operation::get("/api/projects/{project}/resources/{kind}/{name}", "getResource", VIEWER)
         .summary("Returns an add-on's status and settings.");
-pub(crate) const UPDATE_RESOURCE: Operation<(), Wanted, Resource> =
+pub(crate) const UPDATE_RESOURCE: Operation<(), ResourceSettings, Resource> =
     Operation::patch("/api/projects/{project}/resources/{kind}/{name}", "updateResource", DEVELOPER)
         .summary("Changes an add-on's settings.")
         .audited_as("Change an add-on");
@@ -101,7 +86,7 @@ pub(crate) const BACK_UP_DATABASE: Operation<(), (), BackupRequest> =
     Operation::post("/api/projects/{project}/resources/{kind}/{name}/backups", "backUpDatabase", DEVELOPER)
         .summary("Starts a backup now.")
         .audited_as("Back up a database");
-pub(crate) const RESTORE_DATABASE: Operation<(), Restore, Resource> =
+pub(crate) const RESTORE_DATABASE: Operation<(), DatabaseRestore, Resource> =
     Operation::post("/api/projects/{project}/resources/{kind}/{name}/restore", "restoreDatabase", DEVELOPER)
         .summary("Creates a new database from a backup.")
         .audited_as("Restore a database");
@@ -145,9 +130,7 @@ pub(crate) fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
 fn database(call: &Call) -> Outcome<(AddonKind, &str)> {
     match named(call)? {
         (kind, name) if kind.is_database() => Ok((kind, name)),
-        _ => {
-            Err(because(Reason::NotFound, "backups of kinds other than Postgres and MariaDB are under the path `data`"))
-        }
+        _ => Err(because(Reason::NotFound, "backups of kinds other than databases are under the path `data`")),
     }
 }
 
@@ -161,12 +144,12 @@ async fn get(call: Call) -> Outcome<Resource> {
 }
 
 async fn create(call: Call, body: NewResource) -> Outcome<Reported<Resource>> {
-    let (NewResource { kind, name, spec, url }, events) = (body, Events::default());
+    let events = Events::default();
     let ctx = open(&call, events.sink()).await?;
-    Ok(events.with(spec::create(&ctx, kind, &name, Wanted { spec, url, ..Wanted::default() }).await?))
+    Ok(events.with(spec::create(&ctx, body).await?))
 }
 
-async fn update(call: Call, body: Wanted) -> Outcome<Resource> {
+async fn update(call: Call, body: ResourceSettings) -> Outcome<Resource> {
     let (kind, name) = named(&call)?;
     spec::update(&open(&call, drop).await?, kind, name, body).await
 }
@@ -182,17 +165,19 @@ async fn delete(call: Call, asked: ResourceDeletion) -> Outcome<ResourceDeletion
 
 async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
     let (kind, name) = database(&call)?;
-    addons::listing::backups_of(&open(&call, drop).await?, kind, name).await
+    history::list(&open(&call, drop).await?, kind.into(), name).await
 }
 
 async fn back_up(call: Call) -> Outcome<BackupRequest> {
     let (kind, name) = database(&call)?;
-    Ok(BackupRequest { request: backups::ask_for_one_of(&open(&call, drop).await?, kind, name).await? })
+    Ok(BackupRequest { request: backups::ask_for(&open(&call, drop).await?, kind.into(), name).await? })
 }
 
-async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
+async fn restore(call: Call, body: DatabaseRestore) -> Outcome<Resource> {
     let (kind, name) = database(&call)?;
-    backups::restore_of(&open(&call, drop).await?, kind, name, body).await
+    let (ctx, new) = (open(&call, drop).await?, body.name.clone());
+    restore::start(&ctx, kind.into(), name, body.into()).await?;
+    addons::get(&ctx, kind, &new).await
 }
 
 async fn upgrade(call: Call, body: DatabaseUpgrade) -> Outcome<UpgradeRequest> {

@@ -11,8 +11,8 @@ use crate::api::NoDetails;
 use crate::api::console::{Console, open};
 use crate::data::api::addons::BackupRequest;
 use crate::data::ops::backups::fetch::{self, Fetch};
-use crate::data::ops::backups::restore::{self, Restore};
-use crate::data::ops::backups::{self, BackupSettings, Data};
+use crate::data::ops::backups::restore::{self, DataRestore};
+use crate::data::ops::backups::{self, BackupSettings, Data, history, lost};
 use crate::data::ops::safety::{Objects, Safety};
 use crate::ops::{Outcome, because};
 
@@ -35,7 +35,7 @@ pub(crate) const BACK_UP_DATA: Operation<(), (), BackupRequest> =
     Operation::post("/api/projects/{project}/data/{kind}/{name}/backups", "backUpData", DEVELOPER)
         .summary("Starts a backup of a volume or add-on now.")
         .audited_as("Back up data");
-pub(crate) const RESTORE_DATA: Operation<(), Restore, Data> =
+pub(crate) const RESTORE_DATA: Operation<(), DataRestore, Data> =
     Operation::post("/api/projects/{project}/data/{kind}/{name}/restore", "restoreData", DEVELOPER)
         .summary("Creates a new volume or add-on from a backup.")
         .audited_as("Restore data");
@@ -64,14 +64,15 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 
 /// The volume or the add-on of the path.
 fn any(call: &Call) -> Outcome<(DataKind, &str)> {
-    let unknown = || because(Reason::NotFound, "kind: expected Volume, Postgres, MariaDB, Redis or ObjectBucket");
+    let unknown =
+        || because(Reason::NotFound, format!("kind: expected one of {}", DataKind::ALL.map(DataKind::name).join(", ")));
     Ok((DataKind::named(call.parameter("kind")).ok_or_else(unknown)?, call.parameter("name")))
 }
 
-/// The same, unless it is a database.
+/// The volume or the add-on of the path, unless it is a database.
 fn named(call: &Call) -> Outcome<(DataKind, &str)> {
     match any(call)? {
-        (kind @ (DataKind::Postgres | DataKind::MariaDb), _) => {
+        (kind, _) if kind.is_database() => {
             Err(because(Reason::NotFound, format!("{kind} backups are under the path `resources`")))
         }
         other => Ok(other),
@@ -110,7 +111,7 @@ async fn configure(call: Call, body: BackupSettings) -> Outcome<Data> {
 
 async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
     let (kind, name) = named(&call)?;
-    backups::backups(&open(&call, drop).await?, kind, name).await
+    history::list(&open(&call, drop).await?, kind, name).await
 }
 
 async fn back_up(call: Call) -> Outcome<BackupRequest> {
@@ -118,9 +119,11 @@ async fn back_up(call: Call) -> Outcome<BackupRequest> {
     Ok(BackupRequest { request: backups::ask_for(&open(&call, drop).await?, kind, name).await? })
 }
 
-async fn restore(call: Call, body: Restore) -> Outcome<Data> {
+async fn restore(call: Call, body: DataRestore) -> Outcome<Data> {
     let (kind, name) = named(&call)?;
-    restore::restore(&open(&call, drop).await?, kind, name, body).await
+    let (ctx, new) = (open(&call, drop).await?, body.name.clone());
+    restore::start(&ctx, kind, name, body.into()).await?;
+    backups::get(&ctx, kind, &new).await
 }
 
 async fn file(call: Call, start: Fetch, mut socket: Socket) -> Outcome<NoDetails> {
@@ -131,5 +134,5 @@ async fn file(call: Call, start: Fetch, mut socket: Socket) -> Outcome<NoDetails
 
 async fn accept_empty(call: Call) -> Outcome<NoDetails> {
     let (kind, name) = any(&call)?;
-    backups::accept_empty(&open(&call, drop).await?, kind, name).await.map(|()| NoDetails {})
+    lost::accept_empty(&open(&call, drop).await?, kind, name).await.map(|()| NoDetails {})
 }

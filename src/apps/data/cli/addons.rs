@@ -1,6 +1,7 @@
 //! What the verbs of all add-ons share, and `app attach` and `detach`. Shell.
 
 pub(crate) mod bucket;
+mod database;
 mod disagreement;
 mod export;
 mod import;
@@ -18,7 +19,8 @@ use bko_apps_core::bindings::AddonKind;
 use bko_apps_data_core::redis::version;
 use bko_runtime::duration::at_most_an_hour;
 use clap::{Args, Subcommand};
-use serde_json::json;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use super::backups::AcceptArgs;
 use crate::api::Backend;
@@ -26,7 +28,7 @@ use crate::cli::session::Cli;
 use crate::data::api::addons::{DELETE_RESOURCE, ResourceDeletion, UPDATE_RESOURCE};
 use crate::data::api::sockets::OPEN_CLIENT;
 use crate::data::ops::addons::Resource;
-use crate::data::ops::addons::spec::Wanted;
+use crate::data::ops::addons::spec::{NewResource, ResourceSettings};
 use crate::deploy::cli::follow::ChangeArgs;
 use crate::deploy::ops::order::Order;
 use crate::ops::{Outcome, failed, instant, usage};
@@ -70,9 +72,10 @@ pub(crate) struct WaitArgs {
     pub(crate) timeout: Duration,
 }
 
-#[derive(Args)]
+#[derive(Args, Serialize)]
 struct ServerArgs {
     /// The add-on's name
+    #[serde(skip)]
     name: String,
     /// A size from the catalog, or `default`
     #[arg(long)]
@@ -135,27 +138,39 @@ impl SharedVerb {
     }
 }
 
+/// The fields of a spec that flags set. The flags serialize under the names of those fields.
+fn spec_fields(flags: &impl Serialize) -> Map<String, Value> {
+    let (all, mut fields) = (bko_base::json::to_value(flags), Map::new());
+    for (name, value) in all.as_object().into_iter().flatten() {
+        let value = if value.is_object() { spec_fields(value).into() } else { value.clone() };
+        if ![Value::Null, json!(false), json!([]), json!({})].contains(&value) {
+            fields.insert(name.clone(), value);
+        }
+    }
+    fields
+}
+
 fn show(cli: &Cli, addon: &Resource) -> Outcome {
     cli.print(addon, &shown::one(addon))
 }
 
 impl WaitArgs {
-    async fn create(&self, cli: &Cli, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome {
+    async fn create(&self, cli: &Cli, new: NewResource) -> Outcome {
         let app = &cli.open().await?;
-        self.show_ready(cli, app, app.create_addon(kind, name, wanted).await?).await
+        self.show_ready(cli, app, app.create_addon(new).await?).await
     }
 
-    async fn update(&self, cli: &Cli, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome {
-        if wanted.is_empty() {
+    async fn update(&self, cli: &Cli, kind: AddonKind, name: &str, change: ResourceSettings) -> Outcome {
+        if change.is_empty() {
             let hint = format!("see `bko-install app {} update --help`", kind.verb());
             return Err(usage("no setting was specified").hint(hint));
         }
         let app = &cli.open().await?;
-        let awaits_size = wanted.spec.contains_key("size") && !self.no_wait;
-        let sets_browsers = wanted.spec.contains_key("browsers");
-        let sets_version = kind == AddonKind::Redis && wanted.spec.contains_key("version");
+        let awaits_size = change.spec.contains_key("size") && !self.no_wait;
+        let sets_browsers = change.spec.contains_key("browsers");
+        let sets_version = kind == AddonKind::Redis && change.spec.contains_key("version");
         let old = if sets_browsers || sets_version { Some(app.addon(kind, name).await?) } else { None };
-        let new = app.call(UPDATE_RESOURCE, &[kind.name(), name]).json(&wanted).send().await?;
+        let new = app.call(UPDATE_RESOURCE, &[kind.name(), name]).json(&change).send().await?;
         let stored = old.as_ref().filter(|_| sets_version);
         if let Some(warning) = stored.and_then(|old| older_store(name, &old.spec_as(), &new.spec_as())) {
             cli.say(&format!("warning: {warning}"));
@@ -170,7 +185,7 @@ impl WaitArgs {
         Ok(())
     }
 
-    async fn show_ready(&self, cli: &Cli, app: &Backend, addon: Resource) -> Outcome {
+    pub(super) async fn show_ready(&self, cli: &Cli, app: &Backend, addon: Resource) -> Outcome {
         let addon = if self.no_wait { addon } else { app.until_ready(addon.kind, &addon.name, self.timeout).await? };
         show(cli, &addon)
     }

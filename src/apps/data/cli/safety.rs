@@ -67,8 +67,7 @@ pub(crate) async fn health(cluster: &Cluster, rendered: &Rendered) -> Vec<Findin
 fn judge(all: &[Piece]) -> Option<Finding> {
     // The check `dumps` has the backups of databases.
     let counts = |one: &&Piece| {
-        ![DataKind::Postgres, DataKind::MariaDb].iter().any(|kind| one.kind == kind.name())
-            || one.state == State::Missing
+        !DataKind::from_name(&one.kind).is_some_and(DataKind::is_database) || one.state == State::Missing
     };
     let with = |states: &[State]| Vec::from_iter(all.iter().filter(counts).filter(|one| states.contains(&one.state)));
     let bad = with(&[State::Failed, State::Overdue, State::Missing]);

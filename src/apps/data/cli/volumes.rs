@@ -9,7 +9,8 @@ use clap::Subcommand;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::backups::{AcceptArgs, BackupFlags, DataVerb, FetchArgs, RestoreArgs};
+use super::backups::{AcceptArgs, BackupFlags, BackupVerb, FetchArgs};
+use super::restore::RestoreArgs;
 use crate::api::{Backend, Wait};
 use crate::cli::session::{Cli, age, cell};
 use crate::data::api::backups::CHANGE_DATA_BACKUPS;
@@ -63,7 +64,7 @@ pub(crate) enum VolumeVerb {
         backups: BackupFlags,
     },
     #[command(flatten)]
-    Data(DataVerb),
+    Snapshots(BackupVerb),
     /// Create a new volume from a backup
     Restore(RestoreArgs),
     /// Download one file from a backup
@@ -109,8 +110,8 @@ pub(crate) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
             let data = call.json(&settings).send().await?;
             cli.print(&data, &format!("Changed the backup settings of volume {name}."))
         }
-        VolumeVerb::Data(verb) => verb.run(cli, DataKind::Volume).await,
-        VolumeVerb::Restore(args) => args.run(cli, DataKind::Volume).await,
+        VolumeVerb::Snapshots(verb) => verb.run(cli, DataKind::Volume).await,
+        VolumeVerb::Restore(args) => args.run(cli, DataKind::Volume, None, None).await,
         VolumeVerb::Fetch(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::AcceptEmpty(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::Delete { name } => {

@@ -1,9 +1,8 @@
 //! The add-ons of a project: databases, key-value stores and buckets. Nothing here waits for one to be ready. Shell.
 
-pub mod backups;
 pub mod deletion;
+mod external;
 pub mod import;
-pub mod listing;
 pub mod server;
 pub mod spec;
 pub(crate) mod upgrade;
@@ -13,17 +12,19 @@ use std::collections::BTreeSet;
 
 use bko_apps_core::api::{AddonStatus, App, Binding, RESTORED_EARLIER};
 use bko_apps_core::bindings::AddonKind;
-use bko_apps_data_core::{names, resize};
+use bko_apps_data_core::resize;
 use bko_base::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{DynamicObject, ListParams, Patch, PatchParams};
-use kube::{Api, ResourceExt as _};
+use kube::ResourceExt as _;
+use kube::api::{DynamicObject, ListParams};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, ready, unless_unknown};
+use super::backups::history;
+use super::objects::{self, api, existing, request};
+use crate::ops::context::{Context, Outcome, ready, unless_unknown};
 
 /// The phase of an add-on that is bound, and does not exist.
 const MISSING: &str = "Missing";
@@ -57,9 +58,9 @@ pub struct Resource {
 }
 
 impl Resource {
-    fn new(kind: AddonKind, object: &DynamicObject, bindings: &[Binding]) -> Self {
+    pub(super) fn new(kind: AddonKind, object: &DynamicObject, bindings: &[Binding]) -> Self {
         let (name, part) = (object.name_any(), |key: &str| object.data[key].as_object().cloned().unwrap_or_default());
-        let status: AddonStatus = bko_base::json::from_value(&object.data["status"]).unwrap_or_default();
+        let status = objects::status(object);
         // What a status says of an earlier spec would end a wait too soon.
         let is_current = status.observed_generation >= object.metadata.generation
             && !resize::is_retry_unseen(&object.metadata, &status);
@@ -107,12 +108,22 @@ impl Resource {
         condition::find(&status.conditions, "Backups").is_none_or(|backups| backups.reason != "NoPlace")
     }
 
+    /// The message of one of its conditions.
+    pub(crate) fn condition(&self, type_: &str) -> Option<String> {
+        condition::find(&self.status_as::<AddonStatus>().conditions, type_).map(|found| found.message.clone())
+    }
+
+    /// Why the list of a database's backups may be out of date.
+    pub(crate) fn backups_warning(&self) -> Option<String> {
+        self.status.get(history::WARNING)?.as_str().map(Into::into)
+    }
+
     /// Its spec as the type of its kind. The API server holds it to that type's schema.
     pub(crate) fn spec_as<T: Default + DeserializeOwned>(&self) -> T {
         bko_base::json::from_value(&Value::Object(self.spec.clone())).unwrap_or_default()
     }
 
-    /// Likewise its status.
+    /// Its status as the type of its kind.
     pub(crate) fn status_as<T: Default + DeserializeOwned>(&self) -> T {
         bko_base::json::from_value(&Value::Object(self.status.clone())).unwrap_or_default()
     }
@@ -123,60 +134,15 @@ impl Resource {
     }
 }
 
-pub(crate) fn api(ctx: &Context, kind: AddonKind) -> Api<DynamicObject> {
-    Api::namespaced_with(ctx.client.clone(), &ctx.namespace, &kind.resource())
-}
-
-/// One request. The Roles of an earlier version of the platform know no add-ons.
-async fn request<T>(ctx: &Context, what: String, call: impl Future<Output = kube::Result<T>>) -> Outcome<T> {
-    ask(what, call).await.map_err(|failure| {
-        let is_forbidden = failure.error.as_ref().is_some_and(|error| error.to_string().contains("forbidden: User "));
-        let hint = format!("ask an administrator to update the Roles with `bko-install app create {}`", ctx.name);
-        if is_forbidden { failure.hint(hint) } else { failure }
-    })
-}
-
-async fn objects(ctx: &Context, kind: AddonKind) -> Outcome<Vec<DynamicObject>> {
+async fn objects_of(ctx: &Context, kind: AddonKind) -> Outcome<Vec<DynamicObject>> {
     let what = format!("list {} in {}", kind.plural(), ctx.namespace);
-    let (api, params) = (api(ctx, kind), ListParams::default());
+    let (api, params) = (api(ctx, kind.into()), ListParams::default());
     let listed = request(ctx, what, unless_unknown(kind.plural(), api.list(&params))).await?;
     Ok(listed.map(|list| list.items).unwrap_or_default())
 }
 
-async fn find(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Option<DynamicObject>> {
-    // Other text could lead to another path of the API server.
-    if names::check(name).is_err() {
-        return Ok(None);
-    }
-    request(ctx, format!("read {kind} {name}"), api(ctx, kind).get_opt(name)).await
-}
-
-pub(crate) async fn existing(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<DynamicObject> {
-    find(ctx, kind, name).await?.ok_or_else(|| absent(kind, name))
-}
-
-pub(crate) fn absent(kind: AddonKind, name: &str) -> Failure {
-    let (verb, name) = (kind.verb(), bko_base::printable::line(name, 64));
-    because(Reason::NotFound, format!("{kind} \"{name}\" does not exist"))
-        .hint(format!("see `bko-install app {verb} list`, or create it with `bko-install app {verb} create`"))
-}
-
-async fn patch(ctx: &Context, kind: AddonKind, name: &str, patch: Value) -> Outcome<DynamicObject> {
-    let (api, params, patch) = (api(ctx, kind), PatchParams::default(), Patch::Merge(patch));
-    request(ctx, format!("change {kind} {name}"), api.patch(name, &params, &patch)).await
-}
-
-/// The merge patch that sets one annotation, or removes it.
-pub(crate) fn annotation_patch(key: &str, value: Option<&str>) -> Value {
-    json!({"metadata": {"annotations": {key: value}}})
-}
-
-async fn annotate(ctx: &Context, kind: AddonKind, name: &str, key: &str, value: Option<&str>) -> Outcome {
-    patch(ctx, kind, name, annotation_patch(key, value)).await.map(drop)
-}
-
-/// Those of the App and of its live release. An app that was destroyed has none, and its add-ons are still there.
-async fn bindings(ctx: &Context) -> Outcome<Vec<Binding>> {
+/// The bindings of the App and of its live release. An app that was destroyed has none, and its add-ons are still there.
+pub(super) async fn bindings(ctx: &Context) -> Outcome<Vec<Binding>> {
     let Some(app) = ctx.get::<App>(&ctx.name).await? else { return Ok(Vec::new()) };
     let live = ctx.release(app.status.and_then(|status| status.live_release)).await?;
     Ok(app.spec.bindings.into_iter().chain(live.into_iter().flat_map(|live| live.spec.bindings)).collect())
@@ -186,7 +152,7 @@ async fn bindings(ctx: &Context) -> Outcome<Vec<Binding>> {
 pub async fn list(ctx: &Context) -> Outcome<Vec<Resource>> {
     let (bindings, mut all) = (bindings(ctx).await?, Vec::new());
     for kind in AddonKind::ALL {
-        let objects = objects(ctx, kind).await?;
+        let objects = objects_of(ctx, kind).await?;
         all.extend(objects.iter().map(|object| Resource::new(kind, object, &bindings)));
         let mut named = BTreeSet::from_iter(bindings.iter().filter(|it| it.is_to(kind, &it.name)).map(|it| &it.name));
         named.retain(|name| objects.iter().all(|object| object.name_any() != **name));
@@ -200,16 +166,15 @@ pub async fn list(ctx: &Context) -> Outcome<Vec<Resource>> {
 
 /// One, which must exist.
 pub async fn get(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Resource> {
-    let object = existing(ctx, kind, name).await?;
+    let object = existing(ctx, kind.into(), name).await?;
     let addon = Resource::new(kind, &object, &bindings(ctx).await?);
-    Ok(match kind {
-        AddonKind::Postgres | AddonKind::MariaDb => listing::complete(ctx, addon).await,
-        AddonKind::Redis | AddonKind::ObjectBucket => addon,
-    })
+    Ok(if kind.is_database() { history::complete(ctx, addon).await } else { addon })
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

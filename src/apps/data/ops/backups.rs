@@ -1,29 +1,28 @@
-//! The backups of volumes, buckets and key-value stores, and data that could not be restored. Shell.
+//! The backups of every kind of data: their settings, and the request for a new one. Shell.
 
+pub(crate) mod copies;
 pub(crate) mod fetch;
+pub mod history;
 pub(crate) mod lost;
-pub(crate) mod restore;
+pub mod restore;
 pub(crate) mod update_backups;
-pub(crate) mod update_copies;
 
-use bko_apps_core::api::{
-    AddonStatus, App, BACKUPS, DataBackups, DatabaseBackup, ObjectBucket, RESTORED, Redis, Volume, annotation,
-};
+use bko_apps_core::api::{App, BACKUPS, DataBackups, DatabaseBackup, RESTORED, annotation};
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::data_kind::DataKind;
-use bko_apps_data_core::unfilled::{self, EMPTY, RESTORE_FAILED};
+use bko_apps_data_core::backups;
 use bko_base::clock::Clock;
-use bko_base::{condition, dns, json, printable};
-use kube::api::{DynamicObject, Patch, PatchParams};
-use kube::{Api, ResourceExt as _};
+use bko_base::{condition, json};
+use kube::ResourceExt as _;
+use kube::api::DynamicObject;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::addons::{annotation_patch, listing};
+use self::history::History;
+use super::objects::{annotate, existing, patch, status};
 use super::safety::{Judge, Piece, lack};
-use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, failed, ready, unless, usage, uuid};
-use crate::ops::update::retry_on_conflict;
+use crate::ops::context::{Context, Outcome, Reason, because, ready, usage, uuid};
 
 /// A volume, a bucket or a persistent key-value store, with its backups.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -64,12 +63,12 @@ pub(crate) struct BackupSettings {
 }
 
 impl BackupSettings {
-    /// As a spec has them.
+    /// The settings as `spec.backups`, if they are valid.
     pub(crate) fn checked(&self) -> Outcome<DataBackups> {
         let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
         let (schedule, retention) = (given(&self.schedule), given(&self.retention));
         let backups = DataBackups { enabled: self.enabled, schedule, retention };
-        bko_apps_data_core::backups::check(&backups).map(|()| backups).map_err(usage)
+        backups::check(&backups).map(|()| backups).map_err(usage)
     }
 
     /// As a merge patch of `spec.backups`.
@@ -81,119 +80,66 @@ impl BackupSettings {
     }
 }
 
-fn api(ctx: &Context, kind: DataKind) -> Api<DynamicObject> {
-    Api::namespaced_with(ctx.client.clone(), &ctx.namespace, &kind.resource())
+/// Whether the data of this kind and spec lives only in memory.
+pub(super) fn is_cache(kind: DataKind, spec: &Value) -> bool {
+    kind == DataKind::Redis && spec["persistent"] != true
 }
 
-async fn find(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Option<DynamicObject>> {
-    // Other text could lead to another path of the API server.
-    if !dns::is_name(name) {
-        return Ok(None);
+fn refuse_cache(kind: DataKind, object: &DynamicObject) -> Outcome {
+    if !is_cache(kind, &object.data["spec"]) {
+        return Ok(());
     }
-    ask(format!("read {kind} {name}"), api(ctx, kind).get_opt(name)).await
+    let failure = because(Reason::Refused, format!("Redis {} is a cache, which has no backups", object.name_any()));
+    Err(failure.hint("only a Redis created with --persistent has backups"))
 }
 
-async fn existing(ctx: &Context, kind: DataKind, name: &str) -> Outcome<DynamicObject> {
-    find(ctx, kind, name).await?.ok_or_else(|| absent(kind, name))
+/// Whether the object does not yet hold the backup that its `spec.recovery` names.
+fn awaits_restore(object: &DynamicObject) -> bool {
+    !object.data["spec"]["recovery"].is_null() && !condition::is_true(&status(object).conditions, RESTORED)
 }
 
-pub(crate) fn absent(kind: DataKind, name: &str) -> Failure {
-    because(Reason::NotFound, format!("{kind} \"{}\" does not exist", printable::line(name, 64)))
-        .hint(format!("see `bko-install app {} list`", kind.verb()))
+/// Decodes the fields that the backups of an object depend on.
+fn source(kind: DataKind, object: &DynamicObject) -> Outcome<BackupSource> {
+    Ok(BackupSource::read(kind, &json::to_value(object))?)
 }
 
-/// Makes a merge patch fail with a conflict if the object has changed since it was read.
-fn if_unchanged(object: &DynamicObject, mut patch: Value) -> Value {
-    patch["metadata"]["resourceVersion"] = object.resource_version().into();
-    patch
+/// Reads an object that exists and can have backups.
+async fn read(ctx: &Context, kind: DataKind, name: &str) -> Outcome<DynamicObject> {
+    let object = existing(ctx, kind, name).await?;
+    refuse_cache(kind, &object).map(|()| object)
 }
 
-/// `None` after a conflict.
-async fn patch(ctx: &Context, kind: DataKind, name: &str, patch: Value) -> Outcome<Option<DynamicObject>> {
-    let (api, params, patch) = (api(ctx, kind), PatchParams::default(), Patch::Merge(patch));
-    ask(format!("change {kind} {name}"), unless(409, api.patch(name, &params, &patch))).await
-}
-
-/// It fails for what has no backups of this sort.
-fn typed(kind: DataKind, object: &DynamicObject) -> Outcome<BackupSource> {
-    let (name, object) = (object.name_any(), json::to_value(object));
-    Ok(match kind {
-        DataKind::Volume => BackupSource::from(&json::from_value::<Volume>(&object)?),
-        DataKind::ObjectBucket => BackupSource::from(&json::from_value::<ObjectBucket>(&object)?),
-        DataKind::Redis if object["spec"]["persistent"] == true => {
-            BackupSource::from(&json::from_value::<Redis>(&object)?)
-        }
-        DataKind::Redis => {
-            let failure = because(Reason::Refused, format!("Redis {name} is a cache, which has no backups"));
-            return Err(failure.hint("only a Redis created with --persistent has backups"));
-        }
-        DataKind::Postgres | DataKind::MariaDb => return Err(failed(format!("{kind} {name} is backed up by dumps"))),
-    })
-}
-
-async fn read(ctx: &Context, kind: DataKind, name: &str) -> Outcome<BackupSource> {
-    typed(kind, &existing(ctx, kind, name).await?)
-}
-
-/// One, with the last list of the backup location.
+/// The state of an object's backups, by the last listing of the backup location.
 pub(crate) async fn get(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Data> {
-    let backup_source = read(ctx, kind, name).await?;
+    let object = read(ctx, kind, name).await?;
+    let source = source(kind, &object)?;
     let (app, config) = (ctx.get::<App>(&ctx.name).await?, ctx.config().await.ok());
     let (place, now) = (config.as_ref().map(|config| &config.backup), Clock::default().now());
-    let piece = Judge { project: ctx.name.clone(), app: app.as_ref(), place, now }.backup_source(kind, &backup_source);
-    let (listing, warning) = listing::current(ctx).await;
-    let conditions = &backup_source.conditions;
+    let piece = Judge { project: ctx.name.clone(), app: app.as_ref(), place, now }.snapshots(&source);
+    let history = History::last(ctx, kind).await;
     Ok(Data {
         piece,
-        phase: backup_source.phase.clone().unwrap_or_else(|| "Pending".into()),
-        message: ready(conditions).1.into(),
-        restored: condition::find_true(conditions, RESTORED).map(|restored| restored.message.clone()),
-        schedule: condition::find(conditions, BACKUPS).map(|backups| backups.message.clone()),
-        settings: backup_source.backups.clone(),
-        backups: listing.backups(kind, name, backup_source.data.backups.clone()),
-        warning: warning.map(|why| format!("the list of backups may be out of date: {why}")),
+        message: ready(&source.conditions).1.into(),
+        restored: condition::find_true(&source.conditions, RESTORED).map(|restored| restored.message.clone()),
+        schedule: condition::find(&source.conditions, BACKUPS).map(|backups| backups.message.clone()),
+        phase: source.phase.unwrap_or_else(|| "Pending".into()),
+        settings: source.backups,
+        backups: history.backups(name, Some(&object)),
+        warning: history.warning(),
     })
-}
-
-/// Has the location read again. Returns the backups of an object that may be gone, and why they may be out of date.
-async fn listed(
-    ctx: &Context,
-    (kind, name): (DataKind, &str),
-    object: Option<&DynamicObject>,
-) -> Outcome<(Vec<DatabaseBackup>, Option<String>)> {
-    let runs = object.map(|object| typed(kind, object)).transpose()?.map(|backup_source| backup_source.data.backups);
-    listing::refresh(ctx).await;
-    let (listing, warning) = listing::current(ctx).await;
-    Ok((listing.backups(kind, name, runs.unwrap_or_default()), warning))
-}
-
-/// What the backup location holds of one, which may have been deleted, with its running and failed backups.
-pub(crate) async fn backups(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Vec<DatabaseBackup>> {
-    let object = find(ctx, kind, name).await?;
-    match listed(ctx, (kind, name), object.as_ref()).await? {
-        (all, _) if object.is_some() => Ok(all),
-        // No status could carry the warning.
-        (_, Some(why)) => {
-            let name = printable::line(name, 64);
-            Err(failed(format!("{kind} \"{name}\" does not exist, and its backups cannot be listed: {why}")))
-        }
-        (all, None) if all.is_empty() => Err(absent(kind, name)),
-        (all, None) => Ok(all),
-    }
 }
 
 /// Asks for a backup. Returns the `request` that it will have.
 pub(crate) async fn ask_for(ctx: &Context, kind: DataKind, name: &str) -> Outcome<String> {
-    let backup_source = read(ctx, kind, name).await?;
-    let refusal = |why: &str| because(Reason::Refused, format!("{kind} {name} cannot be backed up: {why}"));
-    if let Some(why) = ctx.config().await.ok().and_then(|config| lack(&config.backup, kind)) {
-        return Err(refusal(why));
-    }
-    if backup_source.recovery.is_some() && !condition::is_true(&backup_source.conditions, RESTORED) {
-        return Err(refusal("its restore has not finished"));
+    let object = read(ctx, kind, name).await?;
+    if !kind.is_database() {
+        let lacking = ctx.config().await.ok().and_then(|config| lack(&config.backup, kind));
+        if let Some(why) = lacking.or(awaits_restore(&object).then_some("its restore has not finished")) {
+            return Err(because(Reason::Refused, format!("{kind} {name} cannot be backed up: {why}")));
+        }
     }
     let request = uuid()?;
-    patch(ctx, kind, name, annotation_patch(annotation::BACKUP_AT, Some(&request))).await?;
+    annotate(ctx, kind, name, annotation::BACKUP_AT, Some(&request)).await?;
     Ok(request)
 }
 
@@ -205,55 +151,9 @@ pub(crate) async fn configure(ctx: &Context, kind: DataKind, name: &str, setting
     get(ctx, kind, name).await
 }
 
-/// Lets an object whose disk is lost, or whose restore has failed, begin without its data. Any kind will do.
-pub(crate) async fn accept_empty(ctx: &Context, kind: DataKind, name: &str) -> Outcome {
-    if lost::is_lost(&existing(ctx, kind, name).await?) {
-        return lost::answer(ctx, kind, name, Value::Null).await;
-    }
-    let attempt = || async {
-        let object = existing(ctx, kind, name).await?;
-        let status = json::from_value::<AddonStatus>(&object.data["status"]).unwrap_or_default();
-        if object.data["spec"]["recovery"].is_null() || condition::is_true(&status.conditions, RESTORED) {
-            return Err(because(Reason::Refused, format!("{kind} {name} is not waiting for a restore")));
-        }
-        if status.phase.as_deref() != Some("Failed") {
-            let failure = because(Reason::Refused, format!("{kind} {name} is being restored"));
-            return Err(failure.hint("wait for the restore to finish; `bko-install app backups` shows its progress"));
-        }
-        // A try that begins meanwhile may succeed.
-        patch(ctx, kind, name, if_unchanged(&object, acceptance(kind, &status))).await
-    };
-    retry_on_conflict(&format!("change {kind} {name}"), attempt).await.map(drop)
-}
-
-/// The patch for that. Only a volume and a bucket can hold a part of a backup, which the controller deletes first.
-fn acceptance(kind: DataKind, status: &AddonStatus) -> Value {
-    let may_be_partial = match kind {
-        DataKind::Volume | DataKind::ObjectBucket => true,
-        DataKind::Postgres | DataKind::MariaDb | DataKind::Redis => false,
-    };
-    match condition::find(&status.conditions, RESTORED).filter(|restored| restored.reason == RESTORE_FAILED) {
-        Some(failed) if may_be_partial => annotation_patch(EMPTY, Some(&unfilled::failure(failed))),
-        _ => json!({"spec": {"recovery": null}}),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn data_that_may_be_half_restored_keeps_its_app_waiting_until_it_is_emptied() {
-        let patch = |kind, reason: &str| {
-            let told = condition::new(RESTORED, false, reason, "", None, jiff::Timestamp::from_second(7).unwrap());
-            acceptance(kind, &AddonStatus { conditions: vec![told], ..AddonStatus::default() })
-        };
-        for kind in [DataKind::Volume, DataKind::ObjectBucket] {
-            assert_eq!(patch(kind, RESTORE_FAILED), json!({"metadata": {"annotations": {EMPTY: "7"}}}));
-            assert_eq!(patch(kind, "NoBackup"), json!({"spec": {"recovery": null}}));
-        }
-        assert_eq!(patch(DataKind::Redis, RESTORE_FAILED), json!({"spec": {"recovery": null}}));
-    }
 
     #[test]
     fn a_setting_that_is_left_out_stays_and_an_empty_one_goes() {

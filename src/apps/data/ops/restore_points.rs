@@ -2,16 +2,12 @@
 //!
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
-use bko_apps_core::api::{PostgresSpec, Recovery, Release, RestorePoint};
-use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::api::{Release, RestorePoint};
 use bko_apps_core::rollback::{ConfigChoice, Options, previous};
 use bko_apps_core::update_point::{SavedData, UpdatePoint};
-use bko_apps_data_core::names;
-use k8s_openapi::api::core::v1::Secret;
 
-use super::addons::backups::{self, Restore};
-use super::addons::{self, Resource};
-use super::backups::update_copies;
+use super::backups::copies;
+use super::backups::restore::Restore;
 use crate::deploy::ops::change::Change;
 use crate::deploy::ops::order::Submitted;
 use crate::deploy::ops::rollback;
@@ -19,9 +15,6 @@ use crate::ops::context::{Context, Outcome, refused};
 use crate::ops::event::Event;
 use crate::ops::version;
 use crate::projects::ops::inspect::no_release;
-
-/// How many names are tried for a copy.
-const NAMES: u32 = 20;
 
 /// Rolls back to the release that was live before this one, on copies of its data from before its command or its image.
 pub(crate) async fn roll_back(
@@ -45,7 +38,7 @@ pub(crate) async fn roll_back(
     let volumes = Vec::from_iter(points.iter().filter_map(saved_volume));
     // The older images get the files that they have written.
     let options = Options { images: !volumes.is_empty(), ..options };
-    let mut moves = Box::pin(update_copies::make(ctx, &volumes, number, &releases)).await?;
+    let mut moves = Box::pin(copies::make(ctx, &volumes, number, &releases)).await?;
     for point in points {
         let (kind, old) = (point.data_kind(), &point.database);
         let Some(time) = &point.time else {
@@ -53,7 +46,9 @@ pub(crate) async fn roll_back(
             continue;
         };
         let Some(kind) = kind.addon() else { continue };
-        let new = copy(ctx, kind, point, number, &releases).await?;
+        let to = point.backup.is_none().then(|| time.0.to_string());
+        let restore = Restore { to, backup: point.backup.clone(), ..Restore::default() };
+        let new = Box::pin(copies::copy(ctx, (kind.into(), old), restore, number, &releases)).await?;
         ctx.emit(Event::Step(format!("Restoring {kind} {point}, as {new}")));
         let time = time.0;
         ctx.warn(format!("data written after {time:.0} exists only in {old}, which is left unchanged"));
@@ -92,7 +87,7 @@ async fn undo_update(
     if point.backups.is_empty() {
         ctx.warn(format!("the update to v{number} has no backups, so only the images return"));
     }
-    let moves = update_copies::make(ctx, &point.backups, number, all).await?;
+    let moves = copies::make(ctx, &point.backups, number, all).await?;
     let change = Change::rollback_with(&before.to_string(), &Options { images: true, ..options }, &moves);
     let request = change.submit(ctx, note.or_else(|| Some(format!("undoes the update to v{number}")))).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
@@ -125,47 +120,6 @@ fn way(releases: &[Release], number: u32) -> Outcome<(u32, &[RestorePoint])> {
     };
     Err(refused(format!("{why}, so there is no code to roll back to"))
         .hint(format!("to restore only the data, run {}", commands.join(" and "))))
-}
-
-/// Makes the copy, unless an earlier try has left one that no release has had. Returns its name.
-async fn copy(
-    ctx: &Context,
-    kind: AddonKind,
-    point: &RestorePoint,
-    number: u32,
-    releases: &[Release],
-) -> Outcome<String> {
-    let (from, backup) = (&point.database, point.backup.clone());
-    let to = point.time.as_ref().filter(|_| backup.is_none()).map(|time| time.0.to_string());
-    let wanted =
-        Recovery { from: from.clone(), target_time: to.clone(), backup: backup.clone(), ..Recovery::default() };
-    let all = addons::list(ctx).await?;
-    for attempt in 1..=NAMES {
-        let name = point.copy_name(number, attempt);
-        if let Some(other) = all.iter().find(|one| one.kind == kind && one.name == name) {
-            if is_unused_copy(other, &wanted, releases) {
-                return Ok(name);
-            }
-        // The Secret stays with the disk of a deleted database.
-        } else if ctx.get::<Secret>(&names::database_secret(kind, &name)).await?.is_none() {
-            let restore = Restore { name, to, backup, ..Restore::default() };
-            return Ok(backups::restore_of(ctx, kind, from, restore).await?.name);
-        }
-    }
-    let failure = refused(format!(
-        "{NAMES} databases with names such as {} already exist, which is the limit",
-        point.copy_name(number, 1)
-    ));
-    Err(failure.hint(format!("delete one with `bko-install app {} delete NAME --delete-data`", kind.verb())))
-}
-
-/// One whose restore has failed or fallen short would have the rollback refused before it is tried again.
-fn is_unused_copy(database: &Resource, wanted: &Recovery, releases: &[Release]) -> bool {
-    let mut bindings = releases.iter().flat_map(|release| &release.spec.bindings);
-    database.spec_as::<PostgresSpec>().recovery.as_ref() == Some(wanted)
-        && ["Pending", "Restoring", "Ready"].contains(&database.phase.as_str())
-        && database.shortfall().is_none()
-        && !bindings.any(|binding| binding.is_to(database.kind, &database.name))
 }
 
 #[cfg(test)]

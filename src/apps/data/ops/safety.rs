@@ -132,9 +132,9 @@ impl Objects {
         let stores = stores.iter().filter(|one| one.spec.persistent);
         let stores = stores.map(|one| (DataKind::Redis, BackupSource::from(one.as_ref())));
         let buckets = buckets.iter().map(|one| (DataKind::ObjectBucket, BackupSource::from(one.as_ref())));
-        for (kind, backup_source) in volumes.chain(stores).chain(buckets) {
+        for (_, backup_source) in volumes.chain(stores).chain(buckets) {
             let namespace = backup_source.metadata.namespace.as_deref();
-            all.extend(judge(namespace).map(|it| it.backup_source(kind, &backup_source)));
+            all.extend(judge(namespace).map(|it| it.snapshots(&backup_source)));
         }
         all.sort_by(|one, other| (&one.project, &one.name).cmp(&(&other.project, &other.name)));
         all

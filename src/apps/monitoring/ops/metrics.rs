@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::data::ops::addons;
 use crate::data::ops::disk_limit::disk_report;
+use crate::data::ops::objects;
 use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, unless};
 
 /// How long a list of volumes waits for the server of metrics.
@@ -47,7 +47,7 @@ pub(crate) async fn of_app(ctx: &Context, query: MetricsQuery) -> Outcome<AppMet
 
 /// How full an add-on's disk is. Of several servers, the one with most data counts.
 pub(crate) async fn of_disk(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<DiskUse> {
-    let addon = addons::existing(ctx, kind, name).await?;
+    let addon = objects::existing(ctx, kind.into(), name).await?;
     let disks = of_claims(ctx).await?;
     Ok(disk_of(&disks, kind, name, addon.data["status"]["provider"].as_str()))
 }

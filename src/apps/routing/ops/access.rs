@@ -44,9 +44,11 @@ pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) 
 
 async fn until_routed(ctx: &Context, app: &App) -> Outcome {
     let status = observed(ctx, app).await?.status.unwrap_or_default();
-    if status.subject.and_then(|subject| subject.kind).as_deref() != Some("Ingress") {
+    let (reason, message) = ready(&status.conditions);
+    // A refused write of an unknown kind may be the Ingress.
+    let refused_kind = status.subject.and_then(|subject| subject.kind);
+    if !refused_kind.map_or(reason == "WriteRefused", |kind| kind == "Ingress") {
         return Ok(());
     }
-    let (_, message) = ready(&status.conditions);
     Err(because(Reason::Refused, format!("the change is saved in the App, but its route has not changed: {message}")))
 }

@@ -6,10 +6,11 @@ use bko_apps_core::quantity;
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value};
 
-use super::{SharedVerb, WaitArgs};
+use super::{SharedVerb, WaitArgs, spec_fields};
 use crate::cli::session::Cli;
-use crate::data::cli::backups::{BackupFlags, DataVerb, FetchArgs, RestoreArgs};
-use crate::data::ops::addons::spec::Wanted;
+use crate::data::cli::backups::{BackupFlags, BackupVerb, FetchArgs};
+use crate::data::cli::restore::RestoreArgs;
+use crate::data::ops::addons::spec::{NewResource, ResourceSettings};
 use crate::ops::Outcome;
 
 #[derive(Subcommand)]
@@ -19,7 +20,7 @@ pub(crate) enum BucketVerb {
     /// Change a bucket's quota, object expiry, browser access or backups
     Update(Settings),
     #[command(flatten)]
-    Data(DataVerb),
+    Snapshots(BackupVerb),
     /// Create a new bucket from a backup
     Restore(RestoreArgs),
     /// Download one object from a backup to a file
@@ -60,26 +61,32 @@ fn bytes(text: &str) -> Result<i64, &'static str> {
 }
 
 impl Settings {
-    fn wanted(&self) -> Wanted {
+    fn spec(&self) -> Map<String, Value> {
         let spec =
             ObjectBucketSpec { max_bytes: self.quota, retention_days: self.retention_days, ..Default::default() };
-        let mut wanted = self.backups.with_spec(&spec);
+        let mut spec = self.backups.add_to(spec_fields(&spec));
         let has_origins = !self.origin.is_empty();
         if self.browsers || has_origins || self.no_browsers {
-            wanted.spec.insert("browsers".into(), (!self.no_browsers).then_some(true).into());
-            wanted.spec.insert("origins".into(), has_origins.then(|| self.origin.clone()).into());
+            spec.insert("browsers".into(), (!self.no_browsers).then_some(true).into());
+            spec.insert("origins".into(), has_origins.then(|| self.origin.clone()).into());
         }
-        wanted
+        spec
     }
 }
 
 impl BucketVerb {
     pub(crate) async fn run(self, cli: &Cli) -> Outcome {
         match self {
-            Self::Create(it) => it.wait.create(cli, ObjectBucket, &it.name, it.wanted()).await,
-            Self::Update(it) => it.wait.update(cli, ObjectBucket, &it.name, it.wanted()).await,
-            Self::Data(verb) => verb.run(cli, ObjectBucket.into()).await,
-            Self::Restore(args) => args.run(cli, ObjectBucket.into()).await,
+            Self::Create(it) => {
+                let new = NewResource { kind: ObjectBucket, spec: it.spec(), name: it.name, url: None };
+                it.wait.create(cli, new).await
+            }
+            Self::Update(it) => {
+                let change = ResourceSettings { spec: it.spec(), ..ResourceSettings::default() };
+                it.wait.update(cli, ObjectBucket, &it.name, change).await
+            }
+            Self::Snapshots(verb) => verb.run(cli, ObjectBucket.into()).await,
+            Self::Restore(args) => args.run(cli, ObjectBucket.into(), None, None).await,
             Self::Fetch(args) => args.run(cli, ObjectBucket.into()).await,
             Self::Shared(verb) => verb.run(cli, ObjectBucket).await,
         }

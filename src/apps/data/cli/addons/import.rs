@@ -108,8 +108,7 @@ fn open(kind: AddonKind, path: &Path) -> Outcome<Dump> {
 async fn back_up(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Outcome<String> {
     cli.say(&format!("Backing up {name} before it is replaced"));
     let hint = "nothing was imported; fix the backup, or pass --no-backup to replace the data without one";
-    let ended = async { app.until_dumped(kind, name, &app.back_up(kind, name).await?, BACKUP_TIMEOUT).await };
-    let backup = ended.await.map_err(|failure| failure.hint(hint))?;
+    let backup = app.back_up(kind.into(), name, BACKUP_TIMEOUT).await.map_err(|failure| failure.hint(hint))?;
     if backup.phase != "Proved" {
         let why = backup.message.unwrap_or_default();
         return Err(refused(format!(
@@ -122,7 +121,7 @@ async fn back_up(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Outco
 
 /// Returns its request. The import is committed by now, so nothing here may fail it.
 async fn ask_for_backup(cli: &Cli, app: &Backend, kind: AddonKind, name: &str) -> Option<String> {
-    let (verb, request) = (kind.verb(), app.back_up(kind, name).await.ok());
+    let (verb, request) = (kind.verb(), app.request_backup(kind.into(), name).await.ok().map(|it| it.request));
     cli.say(&match request {
         Some(_) => {
             format!("A backup of the imported data has been requested. See `bko-install app {verb} backups {name}`")

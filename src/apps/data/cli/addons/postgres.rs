@@ -2,23 +2,26 @@
 
 use std::path::PathBuf;
 
-use bko_apps_core::api::{Backups, PostgresSpec, PostgresStatus};
-use bko_apps_core::bindings::AddonKind::{self, Postgres};
+use bko_apps_core::api::{PostgresSpec, PostgresStatus};
+use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 
+use super::database::{BackupVerb, ProtectionArgs, SizeArgs};
 use super::export::{self, ExportArgs};
 use super::import::{self, ImportArgs};
-use super::switch::{self, SwitchArgs};
 use super::upgrade::{self, UpgradeArgs};
-use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown};
+use super::{ClientArgs, SharedVerb, WaitArgs, shown, spec_fields};
 use crate::cli::session::Cli;
-use crate::data::api::addons::{BackupRequest, LIST_DATABASE_BACKUPS};
-use crate::data::cli::backups::show_finished;
-use crate::data::ops::addons::backups::{Restore, with_extensions};
-use crate::data::ops::addons::spec::Wanted;
+use crate::data::cli::restore::{DatabaseArgs, SwitchArgs, database_help};
+use crate::data::ops::addons::spec::{NewResource, ResourceSettings};
+use crate::data::ops::backups::restore::with_extensions;
 use crate::deploy::cli::file;
 use crate::ops::{Outcome, usage};
+
+const TO_HELP: &str = "Restore to this time, such as 2026-03-01T14:30:00Z or \"10 minutes ago\". Without point-in-time \
+                       recovery, use the newest verified dump up to that time";
 
 #[derive(Subcommand)]
 pub(crate) enum PostgresVerb {
@@ -55,21 +58,19 @@ pub(crate) enum PostgresVerb {
     Upgrade(UpgradeArgs),
     /// Run psql in the database's pod, and exit with psql's exit code
     Psql(ClientArgs),
-    /// List a database's newest backups
-    Backups {
-        /// The database's name
-        name: String,
-    },
-    /// Back up a database now, and wait until the backup is verified
-    Backup {
-        /// The database's name
-        name: String,
-        #[command(flatten)]
-        wait: WaitArgs,
-    },
+    #[command(flatten)]
+    Dumps(BackupVerb),
     /// Create a new database from a backup
-    #[command(disable_version_flag = true, arg = super::short_version_flag())]
-    Restore(RestoreArgs),
+    #[command(disable_version_flag = true, arg = super::short_version_flag(), mut_args = database_help(TO_HELP))]
+    Restore {
+        #[command(flatten)]
+        args: DatabaseArgs,
+        /// An extension to add to those of the original database; may be repeated
+        #[arg(long, value_name = "NAME")]
+        extension: Vec<String>,
+        #[command(flatten)]
+        then: SwitchArgs,
+    },
     /// Load a dump, in one transaction
     Import(ImportArgs),
     /// Write a dump of a database to a file
@@ -78,89 +79,39 @@ pub(crate) enum PostgresVerb {
     Shared(SharedVerb),
 }
 
-#[derive(Args)]
+#[derive(Args, Serialize)]
 pub(crate) struct Settings {
     #[command(flatten)]
-    server: ServerArgs,
-    /// The size of the disk [default: 5Gi]
-    #[arg(long, value_name = "SIZE")]
-    storage: Option<String>,
+    #[serde(flatten)]
+    sizes: SizeArgs,
     /// The number of servers. More than one requires CloudNativePG
     #[arg(long, value_name = "N")]
     instances: Option<i32>,
     /// An extension that needs a superuser, such as vector; may be repeated. Adding one restarts the server
     #[arg(long, value_name = "NAME")]
+    #[serde(skip)]
     extension: Vec<String>,
-    /// The backup schedule, as a cron expression in UTC [default: "0 2 * * *"]
-    #[arg(long, value_name = "CRON")]
-    schedule: Option<String>,
-    /// How long backups are kept, in h, d or w [default: 14d]
-    #[arg(long, value_name = "AGE")]
-    retention: Option<String>,
-    /// How much of a node's disk a dump can use, and its verification as well [default: twice the database's disk, and
-    /// at least 20Gi]
-    #[arg(long, value_name = "SIZE")]
-    backup_disk_space: Option<String>,
-    /// What happens to the data when the database is deleted [default: FinalBackup if one can be taken, else Retain]
-    #[arg(long, value_name = "POLICY", value_parser = ["FinalBackup", "Retain", "Delete"])]
-    deletion_policy: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    protection: ProtectionArgs,
     /// Use an externally hosted database, and read its URL from standard input
     #[arg(long, conflicts_with_all = ["size", "storage", "instances"])]
+    #[serde(skip)]
     url_stdin: bool,
     #[command(flatten)]
-    wait: WaitArgs,
-}
-
-#[derive(Args)]
-pub(crate) struct RestoreArgs {
-    /// The database that was backed up. It may have been deleted since
-    name: String,
-    /// The name of the new database
-    #[arg(long = "as", value_name = "NEW")]
-    new: String,
-    /// Restore to this time, such as 2026-03-01T14:30:00Z or "10 minutes ago". Without point-in-time recovery, use the
-    /// newest verified dump up to that time
-    #[arg(long, value_name = "TIME", conflicts_with = "backup")]
-    to: Option<String>,
-    /// The backup to restore [default: the newest verified backup]
-    #[arg(long, value_name = "NAME")]
-    backup: Option<String>,
-    /// Skip and list whatever cannot be restored. The default is then the newest backup, verified or not
-    #[arg(long)]
-    skip_errors: bool,
-    /// The new database's major version [default: same as the original]
-    #[arg(long, value_name = "N")]
-    version: Option<String>,
-    /// The size of the new database's disk [default: same as the original]
-    #[arg(long, value_name = "SIZE")]
-    storage: Option<String>,
-    /// An extension to add to those of the original database; may be repeated
-    #[arg(long, value_name = "NAME")]
-    extension: Vec<String>,
-    #[command(flatten)]
-    switch: SwitchArgs,
-    #[command(flatten)]
+    #[serde(skip)]
     wait: WaitArgs,
 }
 
 impl Settings {
-    fn wanted(&self, spec: PostgresSpec) -> Outcome<Wanted> {
-        let backups = Backups {
-            schedule: self.schedule.clone(),
-            retention: self.retention.clone(),
-            disk_space: self.backup_disk_space.clone(),
-        };
-        let spec = PostgresSpec {
-            backups: Some(backups).filter(|backups| *backups != Backups::default()),
-            size: self.server.size.clone(),
-            storage: self.storage.clone(),
-            instances: self.instances,
-            deletion_policy: self.deletion_policy.clone(),
-            ..spec
-        };
+    fn name(&self) -> &str {
+        &self.sizes.server.name
+    }
+
+    fn url(&self) -> Outcome<Option<String>> {
         let url = self.url_stdin.then(|| file::text(std::io::stdin())).transpose();
         let url = url.map_err(|error| usage(format!("cannot read standard input: {error}")))?;
-        Ok(Wanted { url: url.map(|url| url.trim().into()), ..Wanted::from_spec(&spec) })
+        Ok(url.map(|url| url.trim().into()))
     }
 }
 
@@ -168,29 +119,24 @@ impl PostgresVerb {
     pub(crate) async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
             Self::Create { settings, version, provider } => {
-                let extensions = with_extensions(Vec::new(), &settings.extension);
-                let wanted = settings.wanted(PostgresSpec { version, provider, extensions, ..Default::default() })?;
-                settings.wait.create(cli, Postgres, &settings.server.name, wanted).await
+                let (mut spec, extensions) = (spec_fields(&settings), with_extensions(Vec::new(), &settings.extension));
+                spec.extend(spec_fields(&json!({"version": version, "provider": provider, "extensions": extensions})));
+                let new = NewResource { kind: Postgres, name: settings.name().into(), spec, url: settings.url()? };
+                settings.wait.create(cli, new).await
             }
             Self::Update { settings, remove_extension, backup_url_file, backup_ca_file } => {
                 let (backup_url, backup_ca) = (text_of(backup_url_file)?, text_of(backup_ca_file)?);
-                let mut wanted = Wanted { backup_url, backup_ca, ..settings.wanted(PostgresSpec::default())? };
+                let (mut spec, url) = (spec_fields(&settings), settings.url()?);
                 if !settings.extension.is_empty() || !remove_extension.is_empty() {
-                    wanted.spec.insert("extensions".into(), extensions(cli, &settings, &remove_extension).await?);
+                    spec.insert("extensions".into(), extensions(cli, &settings, &remove_extension).await?);
                 }
-                settings.wait.update(cli, Postgres, &settings.server.name, wanted).await
+                let change = ResourceSettings { spec, url, backup_url, backup_ca };
+                settings.wait.update(cli, Postgres, settings.name(), change).await
             }
             Self::Upgrade(args) => upgrade::run(cli, args).await,
             Self::Psql(args) => return args.run(cli, Postgres).await,
-            Self::Backups { name } => backups(cli, Postgres, &name).await,
-            Self::Backup { name, wait } => back_up(cli, Postgres, &name, &wait).await,
-            Self::Restore(args) => {
-                let RestoreArgs { name, new, to, backup, skip_errors, version, storage, extension, switch, wait } =
-                    args;
-                let skip_errors = skip_errors.then_some(true);
-                let restore = Restore { name: new, to, backup, version, storage, skip_errors, extensions: extension };
-                run_restore(cli, (Postgres, &name), restore, switch, &wait).await
-            }
+            Self::Dumps(verb) => verb.run(cli, Postgres).await,
+            Self::Restore { args, extension, then } => args.run(cli, Postgres, extension, then).await,
             Self::Import(args) => import::run(cli, Postgres, args).await,
             Self::Export(args) => export::run(cli, args).await,
             Self::Shared(SharedVerb::Info { name }) => info(cli, &name).await,
@@ -202,7 +148,7 @@ impl PostgresVerb {
 
 /// The whole list after a change, or `null` for an empty one.
 async fn extensions(cli: &Cli, settings: &Settings, removed: &[String]) -> Outcome<Value> {
-    let name = &settings.server.name;
+    let name = settings.name();
     let mut all = cli.open().await?.addon(Postgres, name).await?.spec_as::<PostgresSpec>().extensions;
     if let Some(unknown) = removed.iter().find(|one| !all.contains(one)) {
         let hint = format!("see `bko-install app pg info {name}`");
@@ -217,7 +163,7 @@ async fn info(cli: &Cli, name: &str) -> Outcome {
     let app = cli.open().await?;
     let mut database = app.addon(Postgres, name).await?;
     let is_streaming = database.status_as::<PostgresStatus>().log.is_some_and(|log| log.streaming_since.is_some());
-    if is_streaming && app.call(LIST_DATABASE_BACKUPS, &[Postgres.name(), name]).send().await.is_ok() {
+    if is_streaming && app.backups(Postgres.into(), name).await.is_ok() {
         database = app.addon(Postgres, name).await?;
     }
     cli.print(&database, &shown::one(&database))
@@ -232,43 +178,27 @@ fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {
     Ok(Some(text.trim().into()))
 }
 
-/// Restores a backup of a database, and with `--switch` moves the app to the new one.
-pub(super) async fn run_restore(
-    cli: &Cli,
-    (kind, name): (AddonKind, &str),
-    restore: Restore,
-    flags: SwitchArgs,
-    wait: &WaitArgs,
-) -> Outcome {
-    let app = &cli.open().await?;
-    // Under its own name, the app has it already.
-    if flags.switch && restore.name != name {
-        switch::restore(cli, app, (kind, name), restore, flags.allow_earlier, wait.timeout).await
-    } else {
-        wait.show_ready(cli, app, app.restore(kind, name, restore).await?).await
-    }
-}
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
 
-pub(super) async fn backups(cli: &Cli, kind: AddonKind, name: &str) -> Outcome {
-    let app = cli.open().await?;
-    let all = app.call(LIST_DATABASE_BACKUPS, &[kind.name(), name]).send().await?;
-    // A deleted database has backups and no status.
-    if let Ok(database) = app.addon(kind, name).await {
-        shown::schedule(&database).iter().for_each(|schedule| cli.say(&format!("Note: {schedule}")));
-        shown::warning(&database).iter().for_each(|warning| cli.say(&format!("Warning: {warning}")));
-    }
-    cli.print(&all, &shown::backups(&all))
-}
+    use super::*;
 
-pub(super) async fn back_up(cli: &Cli, kind: AddonKind, name: &str, wait: &WaitArgs) -> Outcome {
-    let app = &cli.open().await?;
-    let request = app.back_up(kind, name).await?;
-    if wait.no_wait {
-        return cli.print(
-            &BackupRequest { request },
-            &format!("Requested. See `bko-install app {} backups {name}`.", kind.verb()),
+    #[test]
+    fn the_flags_that_are_given_become_fields_of_the_spec() {
+        let spec = |flags: &str| {
+            let matches = Settings::augment_args(clap::Command::new("create")).get_matches_from(flags.split(' '));
+            Value::from(spec_fields(&Settings::from_arg_matches(&matches).unwrap()))
+        };
+        assert_eq!(spec("create db --no-wait"), json!({}));
+        let all = spec(
+            "create db --size small --storage 9Gi --instances 2 --schedule @daily --retention 7d \
+             --backup-disk-space 30Gi --deletion-policy Retain",
         );
+        let backups = json!({"schedule": "@daily", "retention": "7d", "diskSpace": "30Gi"});
+        let want =
+            json!({"size": "small", "storage": "9Gi", "instances": 2, "backups": backups, "deletionPolicy": "Retain"});
+        assert_eq!(all, want);
+        assert!(bko_base::value::strict::read::<PostgresSpec>(&all).is_ok());
     }
-    let backup = app.until_dumped(kind, name, &request, wait.timeout).await?;
-    show_finished(cli, name, backup)
 }

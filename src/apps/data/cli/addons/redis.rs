@@ -4,9 +4,11 @@ use bko_apps_core::api::RedisSpec;
 use bko_apps_core::bindings::AddonKind::Redis;
 use clap::{Args, Subcommand};
 
-use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs};
+use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, spec_fields};
 use crate::cli::session::Cli;
-use crate::data::cli::backups::{BackupFlags, DataVerb, RestoreArgs};
+use crate::data::cli::backups::{BackupFlags, BackupVerb};
+use crate::data::cli::restore::RestoreArgs;
+use crate::data::ops::addons::spec::{NewResource, ResourceSettings};
 use crate::ops::Outcome;
 
 #[derive(Subcommand)]
@@ -38,7 +40,7 @@ pub(crate) enum RedisVerb {
     /// Run valkey-cli or redis-cli in the add-on's pod, and exit with the client's exit code
     Cli(ClientArgs),
     #[command(flatten)]
-    Data(DataVerb),
+    Snapshots(BackupVerb),
     /// Create a new Redis add-on from a backup
     #[command(disable_version_flag = true, arg = super::short_version_flag())]
     Restore {
@@ -74,15 +76,17 @@ impl RedisVerb {
             Self::Create { settings: Settings { server, storage, backups, wait }, engine, version, persistent } => {
                 let spec =
                     RedisSpec { engine, version, size: server.size, storage, persistent, ..RedisSpec::default() };
-                wait.create(cli, Redis, &server.name, backups.with_spec(&spec)).await
+                let spec = backups.add_to(spec_fields(&spec));
+                wait.create(cli, NewResource { kind: Redis, name: server.name, spec, url: None }).await
             }
             Self::Update { settings: Settings { server, storage, backups, wait }, version } => {
                 let spec = RedisSpec { version, size: server.size, storage, ..RedisSpec::default() };
-                wait.update(cli, Redis, &server.name, backups.with_spec(&spec)).await
+                let change = ResourceSettings { spec: backups.add_to(spec_fields(&spec)), ..Default::default() };
+                wait.update(cli, Redis, &server.name, change).await
             }
             Self::Cli(args) => return args.run(cli, Redis).await,
-            Self::Data(verb) => verb.run(cli, Redis.into()).await,
-            Self::Restore { args, engine, version } => args.run_on(cli, Redis.into(), engine, version).await,
+            Self::Snapshots(verb) => verb.run(cli, Redis.into()).await,
+            Self::Restore { args, engine, version } => args.run(cli, Redis.into(), engine, version).await,
             Self::Shared(verb) => verb.run(cli, Redis).await,
         }
         .map(|()| 0)

@@ -1,14 +1,14 @@
 //! Add-ons and backups as people read them. Shell, for the clock alone.
 
-use bko_apps_core::api::{AddonStatus, BucketStatus, DatabaseBackup, PostgresSpec, PostgresStatus, RedisSpec};
+use bko_apps_core::api::{BACKUPS, BucketStatus, DatabaseBackup, PostgresSpec, PostgresStatus, RedisSpec};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_data_core::postgres::Provider;
-use bko_base::{condition, json, quantity, table};
+use bko_base::{json, quantity, table};
 use serde_json::Value;
 
 use crate::cli::session::{age, cell};
 use crate::data::ops::addons::Resource;
-use crate::data::ops::addons::listing::{self, Restorable};
+use crate::data::ops::backups::history::{self, Restorable};
 use crate::projects::cli::inspect::fields;
 
 fn text(value: &Value) -> String {
@@ -19,37 +19,23 @@ fn bytes(count: i64) -> String {
     quantity::size(count.try_into().unwrap_or(0))
 }
 
-/// What its condition `Backups` says.
-pub(super) fn schedule(addon: &Resource) -> Option<String> {
-    condition(addon, "Backups")
-}
-
-/// Why its list of backups may be out of date.
-pub(super) fn warning(addon: &Resource) -> Option<String> {
-    addon.status.get(listing::WARNING).map(text)
-}
-
 /// Why it does not run with the size that its spec names.
 pub(super) fn refused_size(addon: &Resource) -> Option<String> {
-    condition(addon, bko_apps_data_core::resize::SIZE_REFUSED)
+    addon.condition(bko_apps_data_core::resize::SIZE_REFUSED)
 }
 
 /// The backup that it was made of, if any.
 pub(crate) fn origin(addon: &Resource) -> Option<String> {
-    condition(addon, "Restored")
+    addon.condition("Restored")
 }
 
 /// The spans of time that a database can return to. Between two lies a gap.
 fn restorable(addon: &Resource) -> Option<String> {
-    let spans: Vec<Restorable> = json::from_value(addon.status.get(listing::RESTORABLE)?).ok()?;
+    let spans: Vec<Restorable> = json::from_value(addon.status.get(history::RESTORABLE)?).ok()?;
     let said = |Restorable { span, ongoing }: &Restorable| {
         format!("from {} to {}{}", span.from, span.to, if *ongoing { " and continuing" } else { "" })
     };
     (!spans.is_empty()).then(|| Vec::from_iter(spans.iter().map(said)).join(", and after a gap "))
-}
-
-fn condition(addon: &Resource, type_: &str) -> Option<String> {
-    condition::find(&addon.status_as::<AddonStatus>().conditions, type_).map(|found| found.message.clone())
 }
 
 pub(super) fn list(all: &[Resource]) -> String {
@@ -83,12 +69,12 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Refused", refused_size(addon)),
         ("Restored", origin(addon)),
         ("Shortfall", addon.shortfall()),
-        ("Upgrade", condition(addon, bko_apps_data_core::postgres::upgrade::CONDITION)),
-        ("Backups", schedule(addon)),
-        ("Last good", (addon.kind.is_database() || schedule(addon).is_some()).then_some(proved)),
-        ("Log", condition(addon, "Log")),
+        ("Upgrade", addon.condition(bko_apps_data_core::postgres::upgrade::CONDITION)),
+        ("Backups", addon.condition(BACKUPS)),
+        ("Last good", (addon.kind.is_database() || addon.condition(BACKUPS).is_some()).then_some(proved)),
+        ("Log", addon.condition("Log")),
         ("Restorable", restorable(addon)),
-        ("Warning", warning(addon)),
+        ("Warning", addon.backups_warning()),
         ("Variables", Some(variables)),
     ])
 }

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use bko_apps_core::bindings::AddonKind;
 use bko_engine::cli::exit::Failure;
-use clap::Args;
 
 use super::{disagreement, shown};
 use crate::api::Backend;
 use crate::cli::session::Cli;
-use crate::data::ops::addons::backups::Restore;
+use crate::data::ops::backups::restore::DatabaseRestore;
 use crate::data::ops::switches;
 use crate::deploy::cli::follow::ChangeArgs;
 use crate::deploy::ops::deploy::Deploy;
@@ -18,29 +17,18 @@ use crate::ops::{Outcome, instant, refused};
 use crate::processes::cli::terminal;
 use crate::projects::api::projects::LIST_RELEASES;
 
-/// The flags of a restore that move the app.
-#[derive(Args)]
-pub(super) struct SwitchArgs {
-    /// Then switch the app to the new database, in one release. The original database is kept
-    #[arg(long, conflicts_with = "no_wait")]
-    pub(super) switch: bool,
-    /// Switch even if the restore falls short of --to, or of the newest backed-up data
-    #[arg(long, requires = "switch")]
-    pub(super) allow_earlier: bool,
-}
-
 /// The app is not touched until the new database holds the backup.
-pub(super) async fn restore(
+pub(crate) async fn restore(
     cli: &Cli,
     app: &Backend,
     (kind, old): (AddonKind, &str),
-    restore: Restore,
+    restore: DatabaseRestore,
     allows_earlier: bool,
     limit: Duration,
 ) -> Outcome {
     let (start, name) = (instant(), restore.name.clone());
     refuse_what_cannot_move(app, kind, old, &name).await?;
-    app.restore(kind, old, restore).await?;
+    app.restore_database(kind, old, restore).await?;
     let rest = format!("once {name} is ready, `bko-install app attach {name} --replace {old}` switches the app to it");
     cli.say(&format!("The app stays on {old} while {name} is restored. If this command is stopped: {rest}"));
     let stays = |failure: Failure| {

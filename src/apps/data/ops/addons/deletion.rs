@@ -8,7 +8,8 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, DynamicObject, PostParams};
 use serde_json::json;
 
-use super::{annotate, api, find, get, objects, request};
+use super::{get, objects_of};
+use crate::data::ops::objects::{annotate, api, find, request};
 use crate::ops::context::{Context, Outcome, Reason, because, refused, unless, until};
 use crate::ops::event::Event;
 
@@ -28,8 +29,8 @@ pub async fn delete(ctx: &Context, kind: AddonKind, name: &str, delete_data: boo
 
 async fn remove(ctx: &Context, kind: AddonKind, name: &str, delete_data: bool) -> Outcome {
     // An earlier call that was cut may have left the annotation.
-    annotate(ctx, kind, name, annotation::DELETE_DATA, delete_data.then_some("true")).await?;
-    let (api, params) = (api(ctx, kind), DeleteParams::background());
+    annotate(ctx, kind.into(), name, annotation::DELETE_DATA, delete_data.then_some("true")).await?;
+    let (api, params) = (api(ctx, kind.into()), DeleteParams::background());
     request(ctx, format!("delete {kind} {name}"), unless(404, api.delete(name, &params))).await.map(drop)
 }
 
@@ -38,23 +39,23 @@ async fn remove(ctx: &Context, kind: AddonKind, name: &str, delete_data: bool) -
 pub(crate) async fn purge_buckets(ctx: &Context) -> Outcome {
     for secret in ctx.list::<Secret>(label::BUCKET).await? {
         let Some(name) = secret.labels().get(label::BUCKET) else { continue };
-        if find(ctx, ObjectBucket, name).await?.is_none() {
+        if find(ctx, ObjectBucket.into(), name).await?.is_none() {
             let spec = json!({"spec": {"secretName": secret.name_any()}});
             let mut kept = DynamicObject::new(name, &ObjectBucket.resource()).data(spec);
             kept.finalizers_mut().push(FINALIZER.into());
-            let (api, params) = (api(ctx, ObjectBucket), PostParams::default());
+            let (api, params) = (api(ctx, ObjectBucket.into()), PostParams::default());
             request(ctx, format!("adopt the kept bucket {name}"), api.create(&params, &kept)).await?;
         }
     }
-    let buckets = objects(ctx, ObjectBucket).await?;
+    let buckets = objects_of(ctx, ObjectBucket).await?;
     for name in buckets.iter().map(DynamicObject::name_any) {
         ctx.emit(Event::Step(format!("Deleting bucket {name}")));
-        if find(ctx, ObjectBucket, &name).await?.is_some() {
+        if find(ctx, ObjectBucket.into(), &name).await?.is_some() {
             remove(ctx, ObjectBucket, &name, true).await?;
         }
     }
     let look = || async {
-        let Some(left) = objects(ctx, ObjectBucket).await?.pop() else { return Ok(Some(())) };
+        let Some(left) = objects_of(ctx, ObjectBucket).await?.pop() else { return Ok(Some(())) };
         let name = left.name_any();
         let why = format!("bucket {name} is still being deleted, so namespace {} is kept", ctx.namespace);
         Err(because(Reason::Unavailable, why).hint(format!("see `bko-install app bucket info {name}`, and try again")))

@@ -1,34 +1,30 @@
-//! Makes an add-on, or changes it. A URL goes in and never comes out, not in errors either. Shell.
+//! Creates an add-on or changes its spec, after checking the spec that would result. Shell.
 
-use bko_apps_core::api::{
-    Binding, DataBackups, MariaDbSpec, ObjectBucketSpec, PostgresSpec, RedisSpec, SecretName, annotation, label,
-};
+use bko_apps_core::api::{Binding, MariaDbSpec, ObjectBucketSpec, PostgresSpec, RedisSpec, annotation, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_apps_data_core::bucket::browsers;
-use bko_apps_data_core::dump::job::{BACKUP_URL, CA};
-use bko_apps_data_core::postgres::Provider;
 use bko_apps_data_core::{backups, mariadb, names, postgres, redis};
 use bko_base::value::strict;
-use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{DynamicObject, PostParams};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Resource, api, bindings, existing, find, patch, request};
+use super::external::Secrets;
+use super::{Resource, bindings};
+use crate::data::ops::backups::is_cache;
+use crate::data::ops::objects::{api, existing, find, patch, request, status};
 use crate::data::ops::{disk_limit, safety};
-use crate::ops::context::{Context, Outcome, Reason, ask, because, usage, uuid};
+use crate::ops::context::{Context, Outcome, Reason, because, usage, uuid};
 use crate::ops::event::Event;
 use crate::projects::ops::lifecycle;
 
 /// What an add-on is to be. It has no `Debug`, since it may hold a password.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "ResourceSettings")]
-pub struct Wanted {
+pub(crate) struct ResourceSettings {
     /// Fields of its kind's spec. In a change, the others stay, and `null` brings back a default.
     #[serde(default)]
     pub spec: Map<String, Value>,
@@ -42,62 +38,57 @@ pub struct Wanted {
     pub backup_ca: Option<String>,
 }
 
-impl Wanted {
-    /// Asks for the fields of a typed spec that differ from their defaults.
-    pub(crate) fn from_spec(spec: &impl Serialize) -> Self {
-        Self { spec: bko_base::json::to_value(spec).as_object().cloned().unwrap_or_default(), ..Self::default() }
-    }
+/// An add-on to make. It has no `Debug`, since it may hold a password.
+#[derive(Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewResource {
+    /// Its kind.
+    pub kind: AddonKind,
+    /// Its name.
+    pub name: String,
+    /// Fields of its kind's spec.
+    #[serde(default)]
+    pub spec: Map<String, Value>,
+    /// For a database that runs elsewhere. It is kept in a Secret, and no answer holds it.
+    pub url: Option<String>,
+}
 
-    /// Whether it names nothing.
-    pub fn is_empty(&self) -> bool {
-        self.spec.is_empty() && self.secrets().is_empty()
-    }
-
-    /// The keys that it changes in the Secret of a database that runs elsewhere. An empty one goes.
-    fn secrets(&self) -> Vec<(&'static str, &str)> {
-        // Otherwise the backups would go on with the database that the old URL led to.
-        let backup_url = self.backup_url.as_deref().or(self.url.as_ref().map(|_| ""));
-        let all = [("url", self.url.as_deref()), (BACKUP_URL, backup_url), (CA, self.backup_ca.as_deref())];
-        all.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+impl ResourceSettings {
+    /// Whether it changes nothing.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.spec.is_empty() && self.url.is_none() && self.backup_url.is_none() && self.backup_ca.is_none()
     }
 }
 
-/// Makes one. It finds the data again that one of its name has left.
-pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
+/// Creates an add-on. It gets the data that a deleted one of its name has left.
+pub(crate) async fn create(ctx: &Context, new: NewResource) -> Outcome<Resource> {
+    let (kind, name, secrets) = (new.kind, &new.name, Secrets { url: new.url, ..Secrets::default() });
     names::check(name).map_err(|why| usage(format!("name: {why}")))?;
-    let spec = merged(ctx, kind, name, json!({}), &wanted).await?;
+    secrets.check()?;
+    let spec = merged(ctx, kind, name, json!({}), &secrets.with_reference(name, new.spec)).await?;
     let app = ctx.app().await?;
     lifecycle::renew_roles(ctx).await;
-    if find(ctx, kind, name).await?.is_some() {
+    if find(ctx, kind.into(), name).await?.is_some() {
         let failure = because(Reason::Refused, format!("{kind} {name} already exists"));
         return Err(failure.hint(format!("see `bko-install app {} info {name}`", kind.verb())));
     }
     if kind.has_server() && spec.get("urlFrom").is_none() {
         crate::settings::ops::fit::check_addon(ctx, kind, name, &spec, &[]).await?;
     }
-    store_url(ctx, name, &wanted).await?;
+    secrets.store(ctx, name).await?;
     let mut object = DynamicObject::new(name, &kind.resource()).data(json!({"spec": spec}));
     object.labels_mut().insert(label::APP.into(), ctx.name.clone());
-    let (api, params) = (api(ctx, kind), PostParams::default());
+    let (api, params) = (api(ctx, kind.into()), PostParams::default());
     let made = request(ctx, format!("create {kind} {name}"), api.create(&params, &object)).await?;
-    if wants_backups(&Resource::new(kind, &made, &[])) {
+    if wants_backups(kind, &spec) {
         safety::warn_of_new(ctx, &app, kind.into(), name).await;
     }
     Ok(Resource::new(kind, &made, &bindings(ctx).await?))
 }
 
-/// A cache needs none, and the provider of an external database makes them.
-fn wants_backups(addon: &Resource) -> bool {
-    let is_enabled = |backups: Option<DataBackups>| backups.unwrap_or_default().enabled != Some(false);
-    match addon.kind {
-        AddonKind::Postgres => addon.spec_as::<PostgresSpec>().url_from.is_none(),
-        AddonKind::MariaDb => true,
-        AddonKind::Redis => {
-            let spec: RedisSpec = addon.spec_as();
-            spec.persistent && is_enabled(spec.backups)
-        }
-        AddonKind::ObjectBucket => is_enabled(addon.spec_as::<ObjectBucketSpec>().backups),
-    }
+/// A cache needs no backups, and the provider of an external database makes them.
+fn wants_backups(kind: AddonKind, spec: &Value) -> bool {
+    !is_cache(kind.into(), spec) && spec["urlFrom"].is_null() && spec["backups"]["enabled"] != false
 }
 
 /// Makes those that do not exist, with their defaults. A store gets a disk, since it may be meant for a queue.
@@ -106,11 +97,9 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
         lifecycle::renew_roles(ctx).await;
     }
     for (kind, name) in bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
-        if find(ctx, kind, name).await?.is_none() {
-            let is_store = kind == AddonKind::Redis;
-            let spec = kind.default_spec();
-            create(ctx, kind, name, Wanted { spec, ..Wanted::default() }).await?;
-            let more = if is_store { ", and with a persistent disk" } else { "" };
+        if find(ctx, kind.into(), name).await?.is_none() {
+            create(ctx, NewResource { kind, name: name.clone(), spec: kind.default_spec(), url: None }).await?;
+            let more = if kind == AddonKind::Redis { ", and with a persistent disk" } else { "" };
             ctx.emit(Event::Step(format!("Created {kind} {name} with the defaults{more}")));
         }
     }
@@ -118,58 +107,38 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
 }
 
 /// Changes fields of its spec.
-pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
-    let old = existing(ctx, kind, name).await?;
-    let PostgresSpec { provider, url_from, .. } = Resource::new(kind, &old, &[]).spec_as();
-    if !wanted.secrets().is_empty() && Provider::named(provider.as_deref()) != Some(Provider::External) {
-        return Err(usage(format!("{kind} {name} is not hosted externally, so it does not accept a URL")));
+pub(crate) async fn update(ctx: &Context, kind: AddonKind, name: &str, change: ResourceSettings) -> Outcome<Resource> {
+    let ResourceSettings { spec: fields, url, backup_url, backup_ca } = change;
+    let (old, secrets) = (existing(ctx, kind.into(), name).await?, Secrets { url, backup_url, backup_ca });
+    secrets.check_for(&Resource::new(kind, &old, &[]))?;
+    secrets.check()?;
+    let fields = secrets.with_reference(name, fields);
+    let spec = merged(ctx, kind, name, old.data["spec"].clone(), &fields).await?;
+    if ["size", "instances"].iter().any(|field| fields.get(*field).is_some()) {
+        crate::settings::ops::fit::check_addon(ctx, kind, name, &spec, &status(&old).servers).await?;
     }
-    let secret = url_from.unwrap_or_default().name;
-    if wanted.url.is_none() && !wanted.secrets().is_empty() && secret != names::url_secret(name) {
-        let failure = usage(format!("{kind} {name} has its URL in your own Secret {secret:?}"));
-        return Err(failure.hint(format!("add the key {BACKUP_URL} or {CA} to that Secret")));
-    }
-    let spec = merged(ctx, kind, name, old.data["spec"].clone(), &wanted).await?;
-    if ["size", "instances"].iter().any(|field| wanted.spec.contains_key(*field)) {
-        let status: bko_apps_core::api::AddonStatus = Resource::new(kind, &old, &[]).status_as();
-        crate::settings::ops::fit::check_addon(ctx, kind, name, &spec, &status.servers).await?;
-    }
-    if let Some(storage) = wanted.spec.get("storage").and_then(Value::as_str) {
+    if let Some(storage) = fields["storage"].as_str() {
         let before = old.data.pointer("/spec/storage").and_then(Value::as_str).unwrap_or_default();
         disk_limit::check(ctx, (kind.into(), name), before, storage).await?;
     }
     // A new URL changes only a Secret, and the annotation makes the controller look at that.
     let mut annotations = json!({annotation::REQUEST: uuid()?});
-    if wanted.spec.contains_key("size") {
+    if fields.get("size").is_some() {
         annotations[bko_apps_data_core::resize::REQUEST] = uuid()?.into();
     }
-    let change = json!({"metadata": {"annotations": annotations}, "spec": fields(name, &wanted)});
-    store_url(ctx, name, &wanted).await?;
-    Ok(Resource::new(kind, &patch(ctx, kind, name, change).await?, &bindings(ctx).await?))
+    let change = json!({"metadata": {"annotations": annotations}, "spec": fields});
+    secrets.store(ctx, name).await?;
+    Ok(Resource::new(kind, &patch(ctx, kind.into(), name, change).await?, &bindings(ctx).await?))
 }
 
-fn fields(name: &str, wanted: &Wanted) -> Value {
-    let mut fields = wanted.spec.clone();
-    if wanted.url.is_some() {
-        let provider = Some(Provider::External.name().into());
-        let url_from = Some(SecretName { name: names::url_secret(name) });
-        fields.extend(Wanted::from_spec(&PostgresSpec { provider, url_from, ..PostgresSpec::default() }).spec);
-    }
-    fields.into()
-}
-
-/// The spec that would result, checked.
-async fn merged(ctx: &Context, kind: AddonKind, name: &str, mut spec: Value, wanted: &Wanted) -> Outcome<Value> {
-    wanted.url.iter().try_for_each(|url| postgres::check_url(url)).map_err(usage)?;
-    let is_given = |text: &&String| !text.is_empty();
-    wanted.backup_url.iter().filter(is_given).try_for_each(|url| postgres::check_url(url)).map_err(usage)?;
-    wanted.backup_ca.iter().filter(is_given).try_for_each(|pem| postgres::check_ca(pem)).map_err(usage)?;
-    merge(&mut spec, &fields(name, wanted));
+/// Applies the merge patch `fields` to a spec, and checks the result.
+async fn merged(ctx: &Context, kind: AddonKind, name: &str, mut spec: Value, fields: &Value) -> Outcome<Value> {
+    merge(&mut spec, fields);
     check(kind, &spec, ctx.config().await.ok().as_ref()).map_err(|why| usage(format!("{kind} {name}: {why}")))?;
     Ok(spec)
 }
 
-/// As a merge patch does.
+/// Applies a JSON merge patch.
 fn merge(into: &mut Value, change: &Value) {
     let Some(fields) = change.as_object() else { return into.clone_from(change) };
     let mut all = into.as_object().cloned().unwrap_or_default();
@@ -212,32 +181,6 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
         }),
     };
     fault?.map_or(Ok(()), |state| Err(state.message))
-}
-
-async fn store_url(ctx: &Context, database: &str, wanted: &Wanted) -> Outcome {
-    if wanted.secrets().is_empty() {
-        return Ok(());
-    }
-    let (name, secrets, params) = (names::url_secret(database), ctx.api::<Secret>(), PostParams::default());
-    let old = ctx.get::<Secret>(&name).await?;
-    if old.as_ref().is_some_and(|old| old.labels().get(label::POSTGRES).is_none_or(|of| of != database)) {
-        return Err(
-            because(Reason::Refused, format!("a Secret named {name} already exists")).hint("choose another name")
-        );
-    }
-    let (exists, mut secret) = (old.is_some(), old.unwrap_or_default());
-    secret.metadata.name = Some(name.clone());
-    let data = secret.data.get_or_insert_default();
-    if wanted.url.is_some() && wanted.backup_url.is_none() && data.contains_key(BACKUP_URL) {
-        ctx.emit(Event::Step("Removed the URL for backups, which belonged to the old URL".into()));
-    }
-    data.extend(wanted.secrets().into_iter().map(|(key, value)| (key.to_owned(), ByteString(value.into()))));
-    data.retain(|_, value| !value.0.is_empty());
-    secret.labels_mut().extend([(label::APP.into(), ctx.name.clone()), (label::POSTGRES.into(), database.into())]);
-    let put = async {
-        if exists { secrets.replace(&name, &params, &secret).await } else { secrets.create(&params, &secret).await }
-    };
-    ask(format!("write Secret {name}"), put).await.map(drop)
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Resource, existing, patch};
+use super::Resource;
+use crate::data::ops::objects::{existing, patch};
 use crate::ops::context::{Context, Outcome, refused, usage, uuid};
 
 /// A change of a database's major version. It needs one of `version`, `deleteKept` and `cancel`.
@@ -51,7 +52,7 @@ impl DatabaseUpgrade {
 /// Writes the request. If the same one is under way, that one is returned.
 pub(crate) async fn request(ctx: &Context, name: &str, wanted: &DatabaseUpgrade) -> Outcome<UpgradeRequest> {
     let action = wanted.action()?;
-    let object = existing(ctx, Postgres, name).await?;
+    let object = existing(ctx, Postgres.into(), name).await?;
     let database = Resource::new(Postgres, &object, &[]);
     let status: PostgresStatus = database.status_as();
     check_provider(name, &status)?;
@@ -77,7 +78,7 @@ pub(crate) async fn request(ctx: &Context, name: &str, wanted: &DatabaseUpgrade)
     let request = Request { format: FORMAT, id: uuid()?, uid: object.metadata.uid.clone(), action };
     let annotation = bko_base::json::to_value(&request).to_string();
     let change = json!({"metadata": {"annotations": {REQUEST: annotation}}, "spec": {"version": null}});
-    patch(ctx, Postgres, name, change).await?;
+    patch(ctx, Postgres.into(), name, change).await?;
     Ok(UpgradeRequest { request: Some(request.id) })
 }
 

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use bko_api::socket::Socket;
 use bko_apps_core::api::{App, FETCH, annotation, label};
-use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::data_kind::DataKind;
 use bko_base::condition;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
+use kube::api::DynamicObject;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::restore::{check_backup, require_backup};
-use super::{DataKind, annotation_patch, existing, if_unchanged, patch, read};
+use super::restore::{check_backup_name, require_snapshot};
+use crate::data::ops::objects::{annotate, annotation_patch, existing, patch_if_unchanged, status};
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, Reason, because, failed, instant, usage, uuid};
 use crate::ops::event::Event;
 use crate::ops::update::retry_on_conflict;
@@ -41,7 +42,7 @@ pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: F
     if !(1..=LONGEST_PATH).contains(&fetch.path.len()) || fetch.path.contains('\0') {
         return Err(usage(format!("path: expected 1 to {LONGEST_PATH} bytes, without a zero byte")));
     }
-    check_backup(kind, fetch.backup.as_deref())?;
+    check_backup_name(kind, name, fetch.backup.as_deref())?;
     let object = existing(ctx, kind, name).await?;
     if kind == DataKind::Volume {
         let processes = ctx.get::<App>(&ctx.name).await?.map(|app| app.spec.processes).unwrap_or_default();
@@ -49,11 +50,11 @@ pub(crate) async fn send(ctx: &Context, (kind, name): (DataKind, &str), fetch: F
         check_path(&fetch.path, mounts.map(|mount| mount.path.as_str()))?;
     }
     // Each request ends the one before, so none is made in vain.
-    require_backup(ctx, (kind, name), Some(&object), (fetch.backup.as_deref(), None)).await?;
+    require_snapshot(ctx, (kind, name), Some(&object), (fetch.backup.as_deref(), None)).await?;
     ctx.may_stream("exec").await?;
     let token = uuid()?.replace('-', "");
     let request = fetch.backup.map_or_else(|| token.clone(), |backup| format!("{token}@{backup}"));
-    patch(ctx, kind, name, annotation_patch(annotation::FETCH, Some(&request))).await?;
+    annotate(ctx, kind, name, annotation::FETCH, Some(&request)).await?;
     ctx.emit(Event::Step(format!("Opening the backup of {kind} {name}")));
     let end = async {
         let pod = while_open(socket.closed.clone(), opened(ctx, (kind, name), &token)).await?;
@@ -91,7 +92,7 @@ fn check_path<'a>(path: &str, mut mounts: impl Iterator<Item = &'a str>) -> Outc
 async fn opened(ctx: &Context, (kind, name): (DataKind, &str), token: &str) -> Outcome<String> {
     let start = instant();
     loop {
-        let why = match progress(&read(ctx, kind, name).await?, token)? {
+        let why = match progress(&existing(ctx, kind, name).await?, token)? {
             Some(why) => why,
             None => match ctx.list::<Pod>(&format!("{}={token}", label::FETCH)).await?.pop() {
                 Some(pod) => return Ok(pod.name_any()),
@@ -107,13 +108,14 @@ async fn opened(ctx: &Context, (kind, name): (DataKind, &str), token: &str) -> O
 }
 
 /// What the backup still waits for, unless it is open.
-fn progress(backup_source: &BackupSource, token: &str) -> Outcome<Option<String>> {
-    let request = backup_source.metadata.annotations.as_ref().and_then(|all| all.get(annotation::FETCH));
+fn progress(object: &DynamicObject, token: &str) -> Outcome<Option<String>> {
+    let request = object.annotations().get(annotation::FETCH);
     if !request.is_some_and(|request| request.starts_with(token)) {
         let failure = because(Reason::Refused, "another fetch has replaced this one");
         return Err(failure.hint("try again when the other fetch has finished"));
     }
-    let answer = condition::find(&backup_source.conditions, FETCH);
+    let conditions = status(object).conditions;
+    let answer = condition::find(&conditions, FETCH);
     match answer.and_then(|it| Some((it.reason.as_str(), it.message.strip_prefix(token)?.strip_prefix(": ")?))) {
         Some(("Open", _)) => Ok(None),
         Some(("Failed", why)) => Err(failed(format!("the backup cannot be opened: {why}"))),
@@ -129,15 +131,13 @@ async fn close(ctx: &Context, (kind, name): (DataKind, &str), request: &str) -> 
         if object.annotations().get(annotation::FETCH).is_none_or(|now| now != request) {
             return Ok(Some(()));
         }
-        let change = if_unchanged(&object, annotation_patch(annotation::FETCH, None));
-        Ok(patch(ctx, kind, name, change).await?.map(drop))
+        patch_if_unchanged(ctx, kind, &object, annotation_patch(annotation::FETCH, None)).await
     };
     retry_on_conflict("close the backup", attempt).await
 }
 
 #[cfg(test)]
 mod tests {
-    use bko_apps_core::api::Volume;
     use serde_json::json;
 
     use super::*;
@@ -156,8 +156,8 @@ mod tests {
             let conditions = [condition::new(FETCH, false, reason, message, None, jiff::Timestamp::UNIX_EPOCH)];
             let metadata = json!({"annotations": {annotation::FETCH: request}});
             let volume = json!({"metadata": metadata, "spec": {"size": "1Gi"}, "status": {"conditions": conditions}});
-            let backup_source = BackupSource::from(&bko_base::json::from_value::<Volume>(&volume).unwrap());
-            progress(&backup_source, "own").map_err(|failure| failure.error.unwrap().to_string())
+            progress(&bko_base::json::from_value(&volume).unwrap(), "own")
+                .map_err(|failure| failure.error.unwrap().to_string())
         };
         assert_eq!(seen("own@20260301-020000", "Open", "own: it is open"), Ok(None));
         assert_eq!(seen("own", "Open", "earlier: it is open"), Ok(Some("the controller has not responded".into())));

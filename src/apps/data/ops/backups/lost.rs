@@ -1,28 +1,25 @@
-//! Answers the loss of a disk: the data is restored under its own name, or begins empty. Shell.
+//! Answers a lost disk or a failed restore: the data is restored under its own name, or begins empty. Shell.
 
 use std::time::Duration;
 
-use bko_apps_core::api::AddonStatus;
+use bko_apps_core::api::{AddonStatus, RESTORED};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::data_loss::{self, DATA_LOST};
 use bko_apps_core::project;
-use bko_base::json;
+use bko_apps_data_core::unfilled::{self, EMPTY, RESTORE_FAILED};
+use bko_base::condition;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, DynamicObject, ListParams};
 use serde_json::{Value, json};
 
-use super::{existing, if_unchanged, patch};
-use crate::data::ops::addons::annotation_patch;
+use super::awaits_restore;
+use crate::data::ops::objects::{annotation_patch, existing, patch_if_unchanged, status};
 use crate::ops::context::{Context, Outcome, Reason, ask, because, ready, unless};
 use crate::ops::update::retry_on_conflict;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const POLLS: usize = 40;
-
-fn status(object: &DynamicObject) -> AddonStatus {
-    json::from_value(&object.data["status"]).unwrap_or_default()
-}
 
 /// Whether the object's disk was wiped or replaced.
 pub(super) fn is_lost(object: &DynamicObject) -> bool {
@@ -30,7 +27,7 @@ pub(super) fn is_lost(object: &DynamicObject) -> bool {
 }
 
 /// Gives up the object's disk. `recovery` is a merge patch for its `spec.recovery`, or null to begin empty.
-pub(crate) async fn answer(ctx: &Context, kind: DataKind, name: &str, recovery: Value) -> Outcome {
+pub(super) async fn answer(ctx: &Context, kind: DataKind, name: &str, recovery: Value) -> Outcome {
     let attempt = || async {
         let object = existing(ctx, kind, name).await?;
         let Some(id) = data_loss::find(&status(&object).conditions).map(data_loss::id) else {
@@ -38,7 +35,7 @@ pub(crate) async fn answer(ctx: &Context, kind: DataKind, name: &str, recovery: 
         };
         let mut answer = annotation_patch(data_loss::ANSWER, Some(&id));
         answer["spec"] = json!({"recovery": recovery});
-        patch(ctx, kind, name, if_unchanged(&object, answer)).await
+        patch_if_unchanged(ctx, kind, &object, answer).await
     };
     retry_on_conflict(&format!("change {kind} {name}"), attempt).await?;
     if kind == DataKind::Volume {
@@ -65,4 +62,52 @@ async fn delete_users(ctx: &Context, claim: &str) -> Outcome {
         }
     }
     Ok(())
+}
+
+/// Lets an object whose disk is lost, or whose restore has failed, begin without its data.
+pub(crate) async fn accept_empty(ctx: &Context, kind: DataKind, name: &str) -> Outcome {
+    if is_lost(&existing(ctx, kind, name).await?) {
+        return answer(ctx, kind, name, Value::Null).await;
+    }
+    let attempt = || async {
+        let object = existing(ctx, kind, name).await?;
+        let status = status(&object);
+        if !awaits_restore(&object) {
+            return Err(because(Reason::Refused, format!("{kind} {name} is not waiting for a restore")));
+        }
+        if status.phase.as_deref() != Some("Failed") {
+            let failure = because(Reason::Refused, format!("{kind} {name} is being restored"));
+            return Err(failure.hint("wait for the restore to finish; `bko-install app backups` shows its progress"));
+        }
+        // A try that begins meanwhile may succeed.
+        patch_if_unchanged(ctx, kind, &object, acceptance(kind, &status)).await
+    };
+    retry_on_conflict(&format!("change {kind} {name}"), attempt).await
+}
+
+/// The patch that gives up a restore. A volume or a bucket can hold a part of a backup, which is deleted first.
+fn acceptance(kind: DataKind, status: &AddonStatus) -> Value {
+    let may_be_partial = matches!(kind, DataKind::Volume | DataKind::ObjectBucket);
+    match condition::find(&status.conditions, RESTORED).filter(|restored| restored.reason == RESTORE_FAILED) {
+        Some(failed) if may_be_partial => annotation_patch(EMPTY, Some(&unfilled::failure(failed))),
+        _ => json!({"spec": {"recovery": null}}),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_that_may_be_half_restored_keeps_its_app_waiting_until_it_is_emptied() {
+        let patch = |kind, reason: &str| {
+            let restored = condition::new(RESTORED, false, reason, "", None, jiff::Timestamp::from_second(7).unwrap());
+            acceptance(kind, &AddonStatus { conditions: vec![restored], ..AddonStatus::default() })
+        };
+        for kind in [DataKind::Volume, DataKind::ObjectBucket] {
+            assert_eq!(patch(kind, RESTORE_FAILED), json!({"metadata": {"annotations": {EMPTY: "7"}}}));
+            assert_eq!(patch(kind, "NoBackup"), json!({"spec": {"recovery": null}}));
+        }
+        assert_eq!(patch(DataKind::Redis, RESTORE_FAILED), json!({"spec": {"recovery": null}}));
+    }
 }

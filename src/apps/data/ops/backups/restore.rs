@@ -1,212 +1,173 @@
-//! Makes a new volume, bucket or key-value store of a backup. Shell.
+//! Restores a backup of any kind of data: into a new object, or into one that has lost its data. Shell.
 
-use bko_apps_core::api::{DataRecovery, DatabaseBackup};
-use bko_apps_data_core::dump::{self, PROVED, UNPROVED};
+mod availability;
+mod bodies;
+mod copied_spec;
+
+use bko_apps_core::api::Recovery;
+use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::postgres::{self, Provider};
+use bko_apps_data_core::{dump, names};
 use bko_base::clock::Clock;
 use bko_base::{dns, json, point_in_time};
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::DynamicObject;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::{Data, DataKind, find, get, listed, lost};
-use crate::data::ops::addons::spec::{self, Wanted};
+pub(super) use self::availability::require_snapshot;
+pub(crate) use self::bodies::DataRestore;
+pub use self::bodies::DatabaseRestore;
+pub(crate) use self::copied_spec::with_extensions;
+use super::{awaits_restore, lost};
+use crate::data::ops::addons::spec::{self, NewResource};
+use crate::data::ops::objects::{absent, find, patch, status};
 use crate::data::ops::volumes;
 use crate::ops::context::{Context, Outcome, Reason, because, usage};
 
 /// How far the caller's clock may be ahead.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
-/// The fields of a spec that a copy does not get.
-pub(super) const OWN: [&str; 4] = ["recovery", "fromSnapshot", "secretName", "deletionPolicy"];
 
-/// A new volume, bucket or key-value store, made of a backup. It has the settings of the old one, if that still exists.
-#[derive(Debug, Deserialize, Serialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(rename = "DataRestore")]
+/// Which backup is restored, and how the result differs from the original.
+#[derive(Debug, Default)]
 pub(crate) struct Restore {
-    /// Its name.
-    #[serde(rename = "as")]
-    pub(crate) name: String,
-    /// A time with its zone, as in RFC 3339, or a duration before now, such as `10m`.
-    /// The newest proved backup that is not later is taken.
-    pub(crate) to: Option<String>,
-    /// Or the name of a backup. Default: the newest proved one.
-    pub(crate) backup: Option<String>,
-    /// The size of its disk. A volume that was deleted needs it.
-    pub(crate) storage: Option<String>,
-    /// Of a key-value store: `valkey` or `redis`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) engine: Option<String>,
-    /// Of a key-value store: its major version.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) version: Option<String>,
+    /// The name of the object that gets the data.
+    pub name: String,
+    /// A time with its zone, or a duration before now.
+    pub to: Option<String>,
+    /// The name of a backup. Without it and without a time, the newest verified backup is restored.
+    pub backup: Option<String>,
+    /// The size of the new disk.
+    pub storage: Option<String>,
+    /// The version of the new server.
+    pub version: Option<String>,
+    /// For a Redis: `valkey` or `redis`.
+    pub engine: Option<String>,
+    /// For a database: whether what cannot be restored is left out.
+    pub skip_errors: Option<bool>,
+    /// For a database: extensions beside those of the original.
+    pub extensions: Vec<String>,
+    /// For a database: whether it gets as many servers as the original, and not one.
+    pub keeps_instances: bool,
 }
 
-/// Refuses what cannot be the name of a backup.
-pub(super) fn check_backup(kind: DataKind, backup: Option<&str>) -> Outcome {
-    if backup.is_none_or(|name| dump::begun(name).is_some()) {
+impl Restore {
+    /// Checks what needs no request, and returns the time to restore to.
+    fn check(&self, kind: DataKind, from: &str) -> Outcome<Option<Timestamp>> {
+        if kind.is_database() {
+            names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
+        } else if !dns::is_label(from) {
+            return Err(absent(kind, from));
+        } else if kind != DataKind::Redis && (self.engine.is_some() || self.version.is_some()) {
+            return Err(usage("engine and version: these apply only to Redis"));
+        }
+        if self.to.is_some() && self.backup.is_some() {
+            return Err(usage("specify either a time or a backup, not both"));
+        }
+        check_backup_name(kind, from, self.backup.as_deref())?;
+        let now = Clock::default().now();
+        let time = self.to.as_ref().map(|text| point_in_time::parse(text, now)).transpose();
+        let time = time.map_err(|why| usage(format!("to: {why}")))?;
+        // For a database, that depends on whether it has a log.
+        if !kind.is_database() && time.is_some_and(|time| time.duration_since(now) > CLOCK_SKEW) {
+            return Err(usage("to: that time is in the future").hint("omit the time to restore the newest backup"));
+        }
+        Ok(time)
+    }
+
+    /// Refuses a restore under the original's own name, unless that overwrites no data.
+    fn check_own_name(&self, kind: DataKind, original: Option<&DynamicObject>) -> Outcome {
+        let (name, verb) = (&self.name, kind.verb());
+        let refusal =
+            |why: String| because(Reason::Refused, why).hint(format!("choose another name, such as {name}-restored"));
+        // A restore of the cluster leaves a database waiting for its own backups.
+        let awaits_itself = |it: &DynamicObject| awaits_restore(it) && it.data["spec"]["recovery"]["from"] == *name;
+        let original = match original {
+            Some(object) if lost::is_lost(object) || (kind.is_database() && awaits_itself(object)) => object,
+            None if kind.is_database() => return Ok(()),
+            Some(_) if kind.is_database() => {
+                return Err(refusal(format!("a restore creates a new database, but {name} already exists")));
+            }
+            // Data that was kept would stay, and pass for the backup.
+            _ => return Err(refusal(format!("a restore creates a new {kind}, and cannot overwrite an existing one"))),
+        };
+        if self.storage.is_some() || self.version.is_some() || self.engine.is_some() || !self.extensions.is_empty() {
+            let mut failure =
+                usage(format!("{name} already exists, so you can only choose which backup is restored into it"));
+            let hint = format!("change its disk and its extensions with `bko-install app {verb} update {name}`");
+            failure.hint = kind.is_database().then_some(hint);
+            return Err(failure);
+        }
+        // The running try might succeed, and pass for the one that was asked for.
+        if kind.is_database() && status(original).phase.as_deref() == Some("Restoring") {
+            let hint =
+                format!("wait for the restore to finish; `bko-install app {verb} info {name}` shows its progress");
+            return Err(because(Reason::Refused, format!("{name} is being restored")).hint(hint));
+        }
+        Ok(())
+    }
+}
+
+/// Refuses text that cannot be the name of a backup of `name`.
+pub(super) fn check_backup_name(kind: DataKind, name: &str, backup: Option<&str>) -> Outcome {
+    if backup.is_none_or(|backup| dump::begun(backup).is_some()) {
         return Ok(());
     }
-    let hint = format!("list the backups with `bko-install app {} backups NAME`", kind.verb());
+    let name = bko_base::printable::line(name, 64);
+    let hint = format!("list the backups with `bko-install app {} backups {name}`", kind.verb());
     Err(usage("backup: expected a name such as 20260301-020000").hint(hint))
 }
 
-/// `from` may have been deleted.
-pub(crate) async fn restore(ctx: &Context, kind: DataKind, from: &str, restore: Restore) -> Outcome<Data> {
-    let Restore { name, to, backup, storage, engine, version } = restore;
-    if !dns::is_label(from) {
-        return Err(super::absent(kind, from));
+/// Starts the restore of a backup of `from`, which may have been deleted. It does not wait for the data.
+pub(crate) async fn start(ctx: &Context, kind: DataKind, from: &str, mut restore: Restore) -> Outcome {
+    let time = restore.check(kind, from)?;
+    let original = find(ctx, kind, from).await?;
+    let (original, backup, skip_errors) = (original.as_ref(), restore.backup.clone(), restore.skip_errors);
+    if restore.name == from {
+        restore.check_own_name(kind, original)?;
     }
-    if to.is_some() && backup.is_some() {
-        return Err(usage("specify either a time or a backup, not both"));
-    }
-    if kind != DataKind::Redis && (engine.is_some() || version.is_some()) {
-        return Err(usage("engine and version: these apply only to Redis"));
-    }
-    check_backup(kind, backup.as_deref())?;
-    let time = to.map(|text| point_in_time::parse(&text, Clock::default().now())).transpose();
-    let time = time.map_err(|why| usage(format!("to: {why}")))?;
-    if time.is_some_and(|time| time.duration_since(Clock::default().now()) > CLOCK_SKEW) {
-        return Err(usage("to: that time is in the future").hint("omit the time to restore the newest backup"));
-    }
-    let old = find(ctx, kind, from).await?;
-    // Under its own name, data that was kept would stay and pass for the backup.
-    if name == from && !old.as_ref().is_some_and(lost::is_lost) {
-        let failure =
-            because(Reason::Refused, format!("a restore creates a new {kind}, and cannot overwrite an existing one"));
-        return Err(failure.hint(format!("choose another name, such as {from}-restored")));
-    }
-    require_backup(ctx, (kind, from), old.as_ref(), (backup.as_deref(), time)).await?;
-    if name == from {
-        if storage.is_some() || engine.is_some() || version.is_some() {
-            return Err(usage(format!(
-                "{name} already exists, so you can only choose which backup is restored into it"
-            )));
-        }
-        lost::answer(ctx, kind, from, json!({"from": from, "backup": backup, "targetTime": time})).await?;
-        return get(ctx, kind, from).await;
-    }
-    let old = old.and_then(|old| old.data["spec"].as_object().cloned()).unwrap_or_default();
-    let recovery = DataRecovery { from: from.into(), backup, target_time: time.map(|time| time.to_string()) };
-    let spec = copied(kind, on_server(old, engine, version), storage, &recovery)?;
-    if let Some(addon) = kind.addon() {
-        spec::create(ctx, addon, &name, Wanted { spec, ..Wanted::default() }).await?;
+    if kind.is_database() {
+        refuse_kept_disk(ctx, kind, &restore.name).await?;
+        availability::require_dump(ctx, (kind, from), original, (backup.as_deref(), time)).await?;
     } else {
-        volumes::create(ctx, &name, json::from_value(&Value::Object(spec))?, false).await?;
+        require_snapshot(ctx, (kind, from), original, (backup.as_deref(), time)).await?;
     }
-    get(ctx, kind, &name).await
+    if let Some(original) = original.filter(|_| restore.name == from) {
+        // The nulls remove what an earlier restore has set.
+        let recovery = json!({"from": from, "backup": backup, "targetTime": time, "skipErrors": skip_errors});
+        if lost::is_lost(original) {
+            return lost::answer(ctx, kind, from, recovery).await;
+        }
+        return patch(ctx, kind, from, json!({"spec": {"recovery": recovery}})).await.map(drop);
+    }
+    let original = original.map_or(&Value::Null, |original| &original.data);
+    let has_version = ["status", "spec"].iter().any(|part| original[*part]["version"].is_string());
+    if restore.version.is_none() && !has_version && original["status"]["provider"] == Provider::External.name() {
+        restore.version = postgres::newest_version(&ctx.config().await.unwrap_or_default()).cloned();
+    }
+    let recovery = Recovery { from: from.into(), target_time: time.map(|time| time.to_string()), backup, skip_errors };
+    let spec = copied_spec::build(kind, original, &restore, &recovery)?;
+    match kind.addon() {
+        Some(kind) => spec::create(ctx, NewResource { kind, name: restore.name, spec, url: None }).await.map(drop),
+        None => volumes::create(ctx, &restore.name, json::from_value(&Value::Object(spec))?, false).await.map(drop),
+    }
 }
 
-/// Refuses what the backup location does not hold. While that cannot be read, the controller will tell.
-pub(super) async fn require_backup(
-    ctx: &Context,
-    (kind, name): (DataKind, &str),
-    object: Option<&DynamicObject>,
-    (backup, not_after): (Option<&str>, Option<Timestamp>),
-) -> Outcome {
-    let (all, warning) = listed(ctx, (kind, name), object).await?;
-    if warning.is_some() || all.iter().any(|one| fits(one, backup, not_after)) {
+/// Whether a database of this name exists, or has left its disk. Its Secret stays for as long as the disk.
+pub(super) async fn has_database_secret(ctx: &Context, kind: DataKind, name: &str) -> Outcome<bool> {
+    let Some(kind) = kind.addon().filter(|kind| kind.is_database()) else { return Ok(false) };
+    Ok(ctx.get::<Secret>(&names::database_secret(kind, name)).await?.is_some())
+}
+
+/// A restore onto the disk of a deleted database fails, or under its own name passes the old data off as the backup.
+async fn refuse_kept_disk(ctx: &Context, kind: DataKind, name: &str) -> Outcome {
+    names::check(name).map_err(|why| usage(format!("name: {why}")))?;
+    if !has_database_secret(ctx, kind, name).await? || find(ctx, kind, name).await?.is_some() {
         return Ok(());
     }
-    let hint = match (all.is_empty(), object) {
-        (true, None) => return Err(super::absent(kind, name)),
-        (true, Some(_)) => {
-            format!("there are no backups yet; take one with `bko-install app {} backup {name}`", kind.verb())
-        }
-        (false, _) => format!("list the available backups with `bko-install app {} backups {name}`", kind.verb()),
-    };
-    Err(because(Reason::Refused, format!("{kind} {name} has no such backup")).hint(hint))
-}
-
-/// An unproved one is taken only by its name.
-fn fits(one: &DatabaseBackup, name: Option<&str>, not_after: Option<Timestamp>) -> bool {
-    match name {
-        Some(name) => one.name == name && [PROVED, UNPROVED].contains(&one.phase.as_str()),
-        None => one.phase == PROVED && not_after.is_none_or(|time| dump::begun(&one.name) <= Some(time)),
-    }
-}
-
-/// The old version is that of the old engine, so another engine does not get it.
-fn on_server(mut spec: Map<String, Value>, engine: Option<String>, version: Option<String>) -> Map<String, Value> {
-    let old = spec.get("engine").and_then(Value::as_str).unwrap_or("valkey");
-    if engine.as_deref().is_some_and(|engine| engine != old) {
-        spec.remove("version");
-    }
-    let named = [("engine", engine), ("version", version)];
-    spec.extend(named.into_iter().filter_map(|(field, value)| Some((field.to_owned(), Value::String(value?)))));
-    spec
-}
-
-fn copied(
-    kind: DataKind,
-    mut spec: Map<String, Value>,
-    storage: Option<String>,
-    recovery: &DataRecovery,
-) -> Outcome<Map<String, Value>> {
-    spec.retain(|field, _| !OWN.contains(&field.as_str()));
-    spec.insert("recovery".into(), json::to_value(recovery));
-    if let Some(storage) = storage {
-        let field = match kind {
-            DataKind::Volume => "size",
-            DataKind::Postgres | DataKind::MariaDb | DataKind::Redis => "storage",
-            DataKind::ObjectBucket => return Err(usage("storage: a bucket has no disk")),
-        };
-        volumes::check_size("storage", &storage)?;
-        spec.insert(field.into(), storage.into());
-    }
-    if kind == DataKind::Redis {
-        spec.insert("persistent".into(), true.into());
-    }
-    if kind == DataKind::Volume && !spec.contains_key("size") {
-        let failure = usage(format!("storage: Volume {} no longer exists, so its size is unknown", recovery.from));
-        return Err(failure.hint("specify a size, such as --storage 5Gi"));
-    }
-    Ok(spec)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_copy_has_the_old_settings_and_nothing_that_ties_it_to_the_old_data() {
-        let recovery = DataRecovery { from: "old".into(), ..DataRecovery::default() };
-        let copy = |kind, old: Value, storage: Option<&str>| {
-            copied(kind, old.as_object().cloned().unwrap(), storage.map(Into::into), &recovery).ok().map(Value::Object)
-        };
-        let old =
-            json!({"size": "1Gi", "fromSnapshot": "a", "deletionPolicy": "Delete", "recovery": {"from": "older"}});
-        assert_eq!(copy(DataKind::Volume, old, None), Some(json!({"size": "1Gi", "recovery": recovery})));
-        let old = json!({"secretName": "own", "maxBytes": 2048});
-        assert_eq!(copy(DataKind::ObjectBucket, old, None), Some(json!({"maxBytes": 2048, "recovery": recovery})));
-        let want = json!({"persistent": true, "storage": "2Gi", "recovery": recovery});
-        assert_eq!(copy(DataKind::Redis, json!({}), Some("2Gi")), Some(want));
-        let refused =
-            [(DataKind::Volume, None), (DataKind::Volume, Some("much")), (DataKind::ObjectBucket, Some("1Gi"))];
-        assert!(refused.into_iter().all(|(kind, storage)| copy(kind, json!({}), storage).is_none()));
-    }
-
-    #[test]
-    fn a_store_is_restored_on_the_server_that_is_named() {
-        let on = |engine: Option<&str>, version: Option<&str>| {
-            let old = json!({"version": "9"}).as_object().cloned().unwrap();
-            Value::Object(on_server(old, engine.map(Into::into), version.map(Into::into)))
-        };
-        assert_eq!(on(None, None), json!({"version": "9"}));
-        assert_eq!(on(Some("valkey"), None), json!({"engine": "valkey", "version": "9"}));
-        assert_eq!(on(Some("redis"), None), json!({"engine": "redis"}));
-        assert_eq!(on(Some("redis"), Some("8")), json!({"engine": "redis", "version": "8"}));
-    }
-
-    #[test]
-    fn only_a_stored_backup_fits_and_an_unproved_one_only_by_its_name() {
-        let name = "20260301-020000";
-        let one = |phase: &str| DatabaseBackup { name: name.into(), phase: phase.into(), ..Default::default() };
-        let phases = [PROVED, UNPROVED, "Failed"].map(one);
-        assert_eq!(phases.each_ref().map(|one| fits(one, None, None)), [true, false, false]);
-        assert_eq!(phases.each_ref().map(|one| fits(one, Some(name), None)), [true, true, false]);
-        let times = ["2026-03-01T01:59:59Z", "2026-03-01T02:00:00Z"];
-        assert_eq!(times.map(|time| fits(&phases[0], None, time.parse().ok())), [false, true]);
-    }
+    let why = format!("the disk of the deleted database {name} still exists, and a restore never overwrites data");
+    let verb = kind.verb();
+    let hint =
+        format!("choose another name, or get the data on that disk back with `bko-install app {verb} create {name}`");
+    Err(because(Reason::Refused, why).hint(hint))
 }

@@ -4,16 +4,15 @@
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::{App, DataStatus, DatabaseBackup, ReleaseSpec, annotation};
-use bko_apps_core::data_kind::{BackupMethod, DataKind};
+use bko_apps_core::api::{App, DatabaseBackup, ReleaseSpec, annotation};
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::update_point::SavedData;
 use bko_apps_data_core::dump::PROVED;
-use bko_base::json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{existing, patch, typed};
-use crate::data::ops::addons::annotation_patch;
+use super::{history, source};
+use crate::data::ops::objects::{annotate, existing};
 use crate::data::ops::safety::lack;
 use crate::ops::context::{Context, Outcome, failed, refused, uuid};
 
@@ -58,8 +57,8 @@ pub(crate) async fn covered(ctx: &Context, app: &App, live: &ReleaseSpec) -> Out
         let kind = kind(kind_name)?;
         let object = existing(ctx, kind, name).await?;
         let why_not = if kind == DataKind::Volume {
-            typed(kind, &object)?.is_opted_out(Some(&app.spec)).then_some("its backups are off")
-        } else if kind.row().backup_method == BackupMethod::Dump {
+            source(kind, &object)?.is_opted_out(Some(&app.spec)).then_some("its backups are off")
+        } else if kind.is_database() {
             (!object.data["spec"]["urlFrom"].is_null()).then_some("it is an external database")
         } else {
             Some("an update covers only volumes and databases")
@@ -82,7 +81,7 @@ pub(crate) async fn ask_for(ctx: &Context, app: &App, live: &ReleaseSpec) -> Out
         }
     }
     for DataName { kind: kind_name, name } in &all {
-        patch(ctx, kind(kind_name)?, name, annotation_patch(annotation::BACKUP_AT, Some(&request))).await?;
+        annotate(ctx, kind(kind_name)?, name, annotation::BACKUP_AT, Some(&request)).await?;
     }
     Ok(request)
 }
@@ -92,7 +91,7 @@ pub(crate) async fn progress(ctx: &Context, app: &App, live: &ReleaseSpec, reque
     let mut all = Vec::new();
     for data in covered(ctx, app, live).await?.0 {
         let object = existing(ctx, kind(&data.kind)?, &data.name).await?;
-        let DataStatus { backups, .. } = json::from_value(&object.data["status"]).unwrap_or_default();
+        let backups = history::runs(&object);
         let busy = backups.iter().any(is_running);
         let backup = backups.into_iter().find(|one| one.request.as_deref() == Some(request));
         all.push(Progress { data, backup, busy });

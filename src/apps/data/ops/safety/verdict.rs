@@ -3,7 +3,7 @@
 use bko_apps_core::api::{App, BACKUPS, DatabaseBackup, RESTORED};
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Place;
-use bko_apps_core::data_kind::{BackupMethod, DataKind};
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{data_loss, preview};
 use bko_apps_data_core::backups;
 use bko_apps_data_core::backups::dump::{self, LOG};
@@ -84,7 +84,7 @@ pub(crate) fn lack(place: &Place, kind: DataKind) -> Option<&'static str> {
     if place.url.is_empty() {
         return Some(NO_LOCATION);
     }
-    (kind.row().backup_method == BackupMethod::Restic && !place.volumes).then_some(SWITCHED_OFF)
+    (!kind.is_database() && !place.volumes).then_some(SWITCHED_OFF)
 }
 
 /// What the data of one project is judged by.
@@ -143,15 +143,15 @@ impl Judge<'_> {
     }
 
     /// A volume, a bucket or a persistent key-value store.
-    pub(crate) fn backup_source(&self, kind: DataKind, backup_source: &BackupSource) -> Piece {
-        let BackupSource { metadata, conditions, data, .. } = backup_source;
+    pub(crate) fn snapshots(&self, source: &BackupSource) -> Piece {
+        let (kind, BackupSource { metadata, conditions, data, .. }) = (source.kind, source);
         let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
         let excluded = |why: &str| (State::Excluded, why.to_owned());
-        let restoring = restoring(backup_source.recovery.is_some(), backup_source.phase.as_deref(), conditions);
+        let restoring = restoring(source.recovery.is_some(), source.phase.as_deref(), conditions);
         let proved_at = self.here(data.last_good_backup.as_ref(), conditions);
         let had_data = data.last_good_backup.is_some() || whereabouts::moved_at(conditions).is_some();
         let is_preview = self.app.is_some_and(|app| preview::parent(&app.metadata).is_some());
-        let is_opted_out = backup_source.is_opted_out(self.app.map(|app| &app.spec));
+        let is_opted_out = source.is_opted_out(self.app.map(|app| &app.spec));
         let verdict = match (restoring, self.lack(kind)) {
             (Some(verdict), _) => verdict,
             _ if is_preview => excluded("previews are not backed up"),
@@ -166,8 +166,8 @@ impl Judge<'_> {
                 let is_proved = proved_at.is_some();
                 // Data that is older than the installation's backups is late from their first moment on.
                 let is_first = matches!(&data.backups[..], [only] if only.ended_at.is_none()) && !is_proved;
-                let trouble = backups::trouble(backup_source, self.now).filter(|_| !is_first);
-                scheduled(trouble, backups::has_failed(backup_source), is_proved)
+                let trouble = backups::trouble(source, self.now).filter(|_| !is_first);
+                scheduled(trouble, backups::has_failed(source), is_proved)
             }
         };
         let name = metadata.name.as_deref().unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::DatabaseBackup;
+use bko_apps_core::api::{DatabaseBackup, PostgresStatus};
 use bko_base::elapsed;
 use jiff::Timestamp;
 
@@ -26,7 +26,7 @@ pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<
             continue;
         }
         let way_back = match addons::get(ctx, kind, name).await {
-            Ok(database) => way_back(verb, name, &database.backups(), (began, now), live),
+            Ok(database) => way_back(verb, name, &database.status_as::<PostgresStatus>().backups, (began, now), live),
             Err(_) => format!("`bko-install app {verb} backups {name}` lists its backups"),
         };
         all.push(match point {

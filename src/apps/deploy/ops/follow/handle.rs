@@ -81,7 +81,6 @@ struct Parts(
     Option<(String, String)>,
     BTreeMap<String, i32>,
     Before,
-    // A console of an earlier version reads only four parts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")] bool,
 );
 

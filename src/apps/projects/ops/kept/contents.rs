@@ -20,7 +20,7 @@ use serde_json::json;
 
 use super::parts::Found;
 use super::patch_namespace;
-use crate::data::ops::addons;
+use crate::data::ops::objects;
 use crate::deploy::ops::cache;
 use crate::ops::context::{Context, Kind, Outcome, ask, unless, unless_unknown};
 use crate::projects::ops::grants;
@@ -117,7 +117,7 @@ async fn delete<K: Kind>(ctx: &Context, name: &str) -> Outcome {
 }
 
 async fn addons(ctx: &Context) -> Outcome<Vec<String>> {
-    let requests = AddonKind::ALL.map(|kind| list_at(ctx, addons::api(ctx, kind), kind.plural()));
+    let requests = AddonKind::ALL.map(|kind| list_at(ctx, objects::api(ctx, kind.into()), kind.plural()));
     let lists = join_all(requests).await;
     let mut all = Vec::new();
     for (kind, objects) in AddonKind::ALL.into_iter().zip(lists) {

@@ -70,8 +70,7 @@ fn a_volume_is_safe_only_with_a_recent_proof_or_when_it_needs_none() {
         (Some(&off), &lost, &json!({"phase": "Restoring"}), 3, Waiting),
         (Some(&off), &lost, &json!({"phase": "Failed", "conditions": [said(READY, false, "NoBackup")]}), 3, Missing),
     ] {
-        let piece =
-            judge(place, now).backup_source(DataKind::Volume, &BackupSource::from(&object::<Volume>(spec, status)));
+        let piece = judge(place, now).snapshots(&BackupSource::from(&object::<Volume>(spec, status)));
         assert_eq!(piece.state, want, "{spec} {status} at {now}");
     }
 }
@@ -123,7 +122,7 @@ fn the_archive_is_not_safe_while_data_or_its_backups_are_newer() {
         let volume_status = json!({"conditions": conditions, "backups": backups, "lastGoodBackup": hour(4)});
         let mut volume: Volume = object(&json!({"size": "1Gi", "backups": {"enabled": enabled}}), &volume_status);
         volume.metadata.creation_timestamp = Some(Time(hour(created)));
-        let data = [judge(None, 5).backup_source(DataKind::Volume, &BackupSource::from(&volume))];
+        let data = [judge(None, 5).snapshots(&BackupSource::from(&volume))];
         let piece = archive(Some(&status), &data, false, hour(5));
         assert_eq!((piece.state, piece.detail.ends_with("Volume shop/one")), (want, want == Waiting), "{volume:?}");
     }

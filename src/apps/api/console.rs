@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use bko_api::{Call, Caller, Endpoint, Host, Reason, Right, Running};
 use bko_api_client::Transport;
-use bko_apps_core::api::{App, MANAGER, MariaDb, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{App, MANAGER, label};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::{preview, project};
 use bko_base::clock::Clock;
@@ -56,7 +58,8 @@ enum Process {
     Server {
         apps: Watched<App>,
         namespaces: Watched<Namespace>,
-        data: Box<WatchedData>,
+        /// One for each kind of [`DataKind::ALL`], in that order.
+        data: Vec<Watched<BackupSource>>,
         lease: Box<Cache<Lease>>,
         clock: Clock,
     },
@@ -71,28 +74,14 @@ struct Watched<K> {
     is_filled: watch::Receiver<bool>,
 }
 
-/// All that holds data.
-struct WatchedData {
-    databases: Watched<Postgres>,
-    volumes: Watched<Volume>,
-    stores: Watched<Redis>,
-    buckets: Watched<ObjectBucket>,
-    mariadbs: Watched<MariaDb>,
-}
-
 pub(crate) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let client = host.server.client.clone();
     let (apps, watch_apps) = Watched::start(&client, Cache::new(Source::of::<App>()));
     let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
     let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
-    let (databases, watch_databases) = Watched::start(&client, Cache::new(Source::of::<Postgres>()));
-    let (volumes, watch_volumes) = Watched::start(&client, Cache::new(Source::of::<Volume>()));
-    let (stores, watch_stores) = Watched::start(&client, Cache::new(Source::of::<Redis>()));
-    let (buckets, watch_buckets) = Watched::start(&client, Cache::new(Source::of::<ObjectBucket>()));
-    let (mariadbs, watch_mariadbs) = Watched::start(&client, Cache::new(Source::of::<MariaDb>()));
-    let data = Box::new(WatchedData { databases, volumes, stores, buckets, mariadbs });
-    let watches =
-        [watch_apps, watch_namespaces, watch_databases, watch_volumes, watch_stores, watch_buckets, watch_mariadbs];
+    let watched = DataKind::ALL.map(|kind| Watched::start(&client, Cache::new(Source::keeping_kind(kind.resource()))));
+    let (data, mut watches): (Vec<_>, Vec<_>) = watched.into_iter().unzip();
+    watches.extend([watch_apps, watch_namespaces]);
     let lease = Box::new(Cache::new(Source { name: Some(MANAGER), ..Source::of::<Lease>() }));
     let watch_lease = lease.watch(&client, Some(NAMESPACE)).for_each(|_| future::ready(())).boxed();
     let work = future::join(future::join_all(watches), watch_lease).map(drop);
@@ -163,13 +152,11 @@ impl Console {
     /// All that holds data.
     pub(crate) async fn data(&self) -> Outcome<Objects> {
         let Process::Server { data, .. } = &self.process else { return Objects::read(&self.client, None).await };
-        let apps = self.apps().await?;
-        let databases = data.databases.filled("databases").await?.all();
-        let volumes = data.volumes.filled("volumes").await?.all();
-        let stores = data.stores.filled("Redis add-ons").await?.all();
-        let buckets = data.buckets.filled("buckets").await?.all();
-        let mariadbs = data.mariadbs.filled("MariaDB databases").await?.all();
-        Ok(Objects { apps, databases, volumes, stores, buckets, mariadbs })
+        let mut objects = Objects { apps: self.apps().await?, data: Vec::new() };
+        for (kind, watched) in DataKind::ALL.into_iter().zip(data) {
+            objects.data.extend(watched.filled(&format!("{kind} objects")).await?.all());
+        }
+        Ok(objects)
     }
 
     /// Whether a controller keeps the statuses current.

@@ -94,10 +94,7 @@ impl DataObject {
 
     /// Whether the data lives only in memory.
     pub(super) fn is_cache(&self) -> bool {
-        match self.kind {
-            DataKind::Redis => !self.spec.persistent,
-            DataKind::Postgres | DataKind::MariaDb | DataKind::Volume | DataKind::ObjectBucket => false,
-        }
+        self.kind == DataKind::Redis && !self.spec.persistent
     }
 
     /// Whether `spec.recovery` names the object's own backups, and not those of another object.
@@ -109,11 +106,11 @@ impl DataObject {
     pub(super) fn has_storage(&self) -> bool {
         let phase = self.status.phase.as_deref();
         let has_backup = self.status.last_good_backup.is_some();
+        let LastingStatus { provider, version, .. } = &self.status.lasting;
         match self.kind {
-            DataKind::Postgres => self.status.lasting.provider.is_some() && !self.is_external(),
-            DataKind::MariaDb => self.status.lasting.version.is_some(),
+            kind if kind.is_database() => (provider.is_some() || version.is_some()) && !self.is_external(),
             DataKind::Volume => has_backup || matches!(phase, Some("Bound" | "Failed")),
-            DataKind::Redis | DataKind::ObjectBucket => has_backup || (phase.is_some() && !self.is_cache()),
+            _ => has_backup || (phase.is_some() && !self.is_cache()),
         }
     }
 }

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bko_apps_core::data_kind::BackupMethod;
 use bko_apps_core::project;
 use bko_apps_data_core::backups::dump::LOG;
 use bko_apps_data_core::dump::{self, About, DUMP};
@@ -28,7 +27,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The objects of a project that are backed up by dumps.
 fn databases(project: &ProjectState) -> impl Iterator<Item = &DataObject> {
-    project.data.iter().filter(|data| data.kind.row().backup_method == BackupMethod::Dump)
+    project.data.iter().filter(|data| data.kind.is_database())
 }
 
 /// The folders with the dumps of a project's databases, which are the same in the location and in an archive.

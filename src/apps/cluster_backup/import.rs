@@ -59,7 +59,7 @@ impl Importer {
     pub(crate) async fn target(&self, client: &Client, from: &Stored) -> Result<Stored> {
         let same = Stored { tag: self.tag.clone(), ..from.clone() };
         let (namespace, name) = (project::namespace(&from.project), &from.name);
-        let path = format!("/apis/{API_VERSION}/namespaces/{namespace}/{}/{name}", from.kind().row().plural);
+        let path = format!("/apis/{API_VERSION}/namespaces/{namespace}/{}/{name}", from.kind.row().plural);
         if api::get(client, &path).await?.is_none() && self.has_only_copies(&same, from).await? {
             return Ok(same);
         }

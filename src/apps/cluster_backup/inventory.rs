@@ -1,9 +1,9 @@
 //! The data of apps that a backup location holds, as the names of its files tell. IO: that location.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::Result;
+use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::project;
 use bko_apps_data_core::dump::log::{BASES, Chain, Piece};
@@ -15,16 +15,13 @@ use jiff::Timestamp;
 use super::dumps::RECORD;
 
 /// One database, volume, bucket or Redis that has a folder there.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Stored {
     pub(crate) project: String,
     /// Stands for the project's seed, from which its key is derived.
     pub(crate) tag: String,
-    /// `None` for a database.
-    pub(super) storage: Option<restic::Kind>,
+    pub(super) kind: DataKind,
     pub(super) name: String,
-    /// Whether a database is a MariaDB, and not a Postgres.
-    pub(super) is_mariadb: bool,
 }
 
 /// When data was backed up, by the clock of the cluster that had it.
@@ -43,46 +40,36 @@ pub(super) fn tag(seed: &[u8]) -> String {
 
 impl fmt::Display for Stored {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.kind().row().archive_noun, self.name)
+        write!(f, "{} {}", self.kind.row().archive_noun, self.name)
     }
 }
 
 impl Stored {
-    pub(super) fn kind(&self) -> DataKind {
-        match self.storage {
-            None if self.is_mariadb => DataKind::MariaDb,
-            None => DataKind::Postgres,
-            Some(restic::Kind::Volume) => DataKind::Volume,
-            Some(restic::Kind::Redis) => DataKind::Redis,
-            Some(restic::Kind::Bucket) => DataKind::ObjectBucket,
-        }
-    }
-
     /// The folder of its dumps, or of its restic repository, with a slash at its end.
     pub(super) fn folder(&self) -> String {
         let (namespace, tag, name) = (project::namespace(&self.project), &self.tag, &self.name);
-        match self.storage {
-            None if self.is_mariadb => format!("databases/{namespace}/{tag}/{name}{}/", dump::MARIADB),
-            None => format!("databases/{namespace}/{tag}/{name}/"),
+        let suffix = self.kind.addon().and_then(AddonKind::engine).map_or("", |engine| engine.folder_suffix);
+        match restic::Kind::of(self.kind) {
+            None => format!("databases/{namespace}/{tag}/{name}{suffix}/"),
             Some(kind) => format!("volumes/{namespace}/{tag}/{}/{name}/", kind.word()),
         }
     }
 
     /// The folder of a database's log.
     pub(super) fn log_folder(&self) -> Option<String> {
-        self.storage.is_none().then(|| self.folder().replacen("databases/", "logs/", 1))
+        self.kind.is_database().then(|| self.folder().replacen("databases/", "logs/", 1))
     }
 
     /// The command that brings its newest state back. A database replays its log only under its own name, and the
     /// other kinds refuse theirs.
     pub(crate) fn restore_command(&self) -> String {
         let Self { project, name, .. } = self;
-        let target = match self.kind() {
-            DataKind::Postgres | DataKind::MariaDb => name.clone(),
+        let target = match self.kind {
+            kind if kind.is_database() => name.clone(),
             DataKind::Volume => format!("{name}-restored --storage SIZE"),
-            DataKind::Redis | DataKind::ObjectBucket => format!("{name}-restored"),
+            _ => format!("{name}-restored"),
         };
-        format!("bko-install app {} restore {name} --as {target} --app {project}", self.kind().verb())
+        format!("bko-install app {} restore {name} --as {target} --app {project}", self.kind.verb())
     }
 
     /// `None` if its folders hold neither a finished backup nor any log.
@@ -112,8 +99,8 @@ async fn names(root: &Place, folder: &str) -> Result<Vec<String>> {
 }
 
 /// The data of these projects, or of all if none is named.
-pub(crate) async fn list(root: &Place, projects: &[String]) -> Result<BTreeSet<Stored>> {
-    let mut all = BTreeSet::new();
+pub(crate) async fn list(root: &Place, projects: &[String]) -> Result<Vec<Stored>> {
+    let mut all = Vec::new();
     for (top, kinds) in [("databases", &[None][..]), ("logs", &[None]), ("volumes", &restic::Kind::ALL.map(Some))] {
         for namespace in names(root, top).await? {
             let project = namespace.strip_prefix(&project::namespace("")).map(str::to_owned);
@@ -121,15 +108,18 @@ pub(crate) async fn list(root: &Place, projects: &[String]) -> Result<BTreeSet<S
             for tag in names(root, &format!("{top}/{namespace}")).await? {
                 for &storage in kinds {
                     let folder = format!("{top}/{namespace}/{tag}/{}", storage.map_or("", restic::Kind::word));
-                    let stored = |folder: String| {
-                        let mariadb = folder.strip_suffix(dump::MARIADB).filter(|_| storage.is_none());
-                        let (name, is_mariadb) = (mariadb.unwrap_or(&folder).to_owned(), mariadb.is_some());
-                        Stored { project: project.clone(), tag: tag.clone(), storage, name, is_mariadb }
-                    };
-                    all.extend(names(root, &folder).await?.into_iter().map(stored));
+                    for last in names(root, &folder).await? {
+                        let database = || dump::database_of(&last).map(|(kind, name)| (DataKind::from(kind), name));
+                        let named = storage.map(|kind| (DataKind::from(kind), last.as_str())).or_else(database);
+                        let Some((kind, name)) = named else { continue };
+                        all.push(Stored { project: project.clone(), tag: tag.clone(), kind, name: name.into() });
+                    }
                 }
             }
         }
     }
+    // A database is listed twice if it has both dumps and a log.
+    all.sort_by_cached_key(|it| (it.project.clone(), it.tag.clone(), restic::Kind::of(it.kind), it.name.clone(), it.kind.name()));
+    all.dedup();
     Ok(all)
 }

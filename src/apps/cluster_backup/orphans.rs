@@ -36,7 +36,7 @@ pub(crate) async fn list(installation: &Installation) -> Result<Vec<Orphan>> {
 
 /// Data of the same name in a later project of the same name has another seed, and so other folders.
 async fn exists(client: &Client, data: &Stored) -> Result<bool> {
-    let (namespace, plural) = (project::namespace(&data.project), data.kind().row().plural);
+    let (namespace, plural) = (project::namespace(&data.project), data.kind.row().plural);
     let path = format!("/apis/{API_VERSION}/namespaces/{namespace}/{plural}/{}", data.name);
     if api::get(client, &path).await?.is_none() {
         return Ok(false);

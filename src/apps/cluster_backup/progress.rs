@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bko_apps_core::api::{App, AppPhase, DOMAINS_READY, ProcessStatus, READY, RESTORED};
-use bko_apps_core::data_kind::{BackupMethod, DataKind};
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::unfilled::WAITING_FOR_SERVER;
 use bko_base::condition;
 use bko_base::error::{Problem, Reason};
@@ -122,7 +122,7 @@ pub(super) struct Wait {
 impl Wait {
     /// The wait for data of this kind. The second try of a database comes minutes after the first.
     pub(super) fn of(kind: DataKind) -> Self {
-        Self { awaits_retry: kind.row().backup_method == BackupMethod::Dump, ..Self::default() }
+        Self { awaits_retry: kind.is_database(), ..Self::default() }
     }
 
     /// Records the present state, and returns whether the wait has succeeded, has timed out or needs a person.

@@ -49,14 +49,14 @@ impl Unknown {
         let restored = if self.has_object { format!("{name}-restored") } else { name.clone() };
         commands.push(if !self.has_key {
             format!("`bko-install cluster recover import {project} --tag {tag} --identity FILE`")
-        } else if self.has_object && self.data.storage.is_none() {
-            let verb = self.data.kind().verb();
+        } else if self.has_object && self.data.kind.is_database() {
+            let verb = self.data.kind.verb();
             format!("`bko-install app {verb} restore {name} --as {restored} --to {:.0} --app {project}`", self.until)
         } else {
             format!("`{}`", self.data.restore_command())
         });
         let mut text = format!("it has a backup from {:.0}; to restore it, run {}", self.until, commands.join(" and "));
-        if self.has_app && self.has_key && self.data.storage.is_none() {
+        if self.has_app && self.has_key && self.data.kind.is_database() {
             text += &format!(
                 "; to move the app to it, run `bko-install app attach {restored} --replace OLD --no-wait --app \
                      {project}`"
@@ -85,7 +85,7 @@ async fn compare(
             continue;
         }
         let has_key = objects::seed(own()).is_some_and(|seed| inventory::tag(&seed) == data.tag);
-        let identity = (Some(data.kind().name()), Some(data.name.as_str()));
+        let identity = (Some(data.kind.name()), Some(data.name.as_str()));
         let object = own().find(|object| has_key && (Live(object).kind(), Live(object).name()) == identity);
         let object = object.map_or(Ok(None), DataObject::decode)?;
         // An object that had no data of its own when it was archived comes back empty, or as a copy of another.
@@ -118,7 +118,7 @@ async fn find(restore: &Restore<'_>) -> Result<Vec<Unknown>> {
         let status = app.map(|app| section::<AppStatus>(&app, "status")).transpose()?;
         let runs = status.is_some_and(|status| status.restored.is_none());
         let is_untouched = !restore.is_fresh
-            && (!unknown.has_app || live(client, project, unknown.data.kind().row().plural, name).await?.is_some());
+            && (!unknown.has_app || live(client, project, unknown.data.kind.row().plural, name).await?.is_some());
         if !runs && !is_untouched {
             all.push(unknown);
         }

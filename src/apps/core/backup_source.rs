@@ -5,6 +5,8 @@
 use bko_base::{condition, json};
 use bko_workload::fields::MetadataExt as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use crate::api::{
@@ -129,6 +131,16 @@ impl BackupSource {
         }
     }
 
+    /// The size of the disk that the spec asks for. A bucket has no disk.
+    pub fn disk_size(&self) -> Option<&str> {
+        match &self.details {
+            Details::Database(database) => database.storage.as_deref(),
+            Details::Volume(volume) => Some(&volume.spec.size),
+            Details::Redis(store) => store.spec.storage.as_deref(),
+            Details::Bucket(_) => None,
+        }
+    }
+
     /// Whether the data is meant to last, which is false only for a Redis that is a cache.
     pub fn keeps_data(&self) -> bool {
         !matches!(&self.details, Details::Redis(store) if !store.spec.persistent)
@@ -166,6 +178,16 @@ impl BackupSource {
     ) -> Self {
         let (metadata, backups) = (metadata.clone(), DataBackups::default());
         Self { kind, metadata, backups, recovery: None, phase, conditions, data, details }
+    }
+}
+
+/// Decodes an object by its own `kind`, so that lists and caches of all kinds have one type.
+impl<'de> Deserialize<'de> for BackupSource {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let object = Value::deserialize(deserializer)?;
+        let kind = object["kind"].as_str().and_then(DataKind::from_name);
+        let kind = kind.ok_or_else(|| D::Error::custom("kind: expected a kind that holds data"))?;
+        Self::read(kind, &object).map_err(D::Error::custom)
     }
 }
 

@@ -52,15 +52,10 @@ pub fn owner_by_name(claim: &str) -> Option<(DataKind, &str)> {
 
 /// The command with which a person can reduce the data of a volume or an add-on.
 pub fn cleanup_command(app: &str, kind: DataKind, name: &str) -> String {
-    let action = match kind {
-        DataKind::Volume | DataKind::MariaDb => "shell",
-        DataKind::Postgres => "psql",
-        DataKind::Redis => "cli",
-        DataKind::ObjectBucket => {
-            return format!("bko-install app bucket update {name} --retention-days DAYS -a {app}");
-        }
-    };
-    format!("bko-install app {} {action} {name} -a {app}", kind.verb())
+    if kind == DataKind::ObjectBucket {
+        return format!("bko-install app bucket update {name} --retention-days DAYS -a {app}");
+    }
+    format!("bko-install app {} {} {name} -a {app}", kind.verb(), kind.row().client_verb)
 }
 
 /// Why an app is stopped.

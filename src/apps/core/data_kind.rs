@@ -67,6 +67,8 @@ pub struct Row {
     pub plural: &'static str,
     /// The kind's subcommand of `bko-install app`, such as `pg`.
     pub verb: &'static str,
+    /// The verb below that subcommand with which a person looks at the data, such as `psql`.
+    pub client_verb: &'static str,
     /// What the manual and the dashboard call one object.
     pub noun: &'static str,
     /// What the summary of an archive and the report of a restore call one object.
@@ -100,6 +102,7 @@ const VOLUME: Row = Row {
     name: "Volume",
     plural: "volumes",
     verb: "volumes",
+ client_verb: "shell",
     noun: "volume",
     archive_noun: "volume",
     backup_method: BackupMethod::Restic,
@@ -110,6 +113,7 @@ const POSTGRES: AddonRow = AddonRow {
         name: "Postgres",
         plural: "postgres",
         verb: "pg",
+ client_verb: "psql",
         noun: "database",
         archive_noun: "database",
         backup_method: BackupMethod::Dump,
@@ -141,6 +145,7 @@ const MARIADB: AddonRow = AddonRow {
         name: "MariaDB",
         plural: "mariadbs",
         verb: "mariadb",
+ client_verb: "shell",
         noun: "MariaDB database",
         archive_noun: "MariaDB database",
         backup_method: BackupMethod::Dump,
@@ -163,6 +168,7 @@ const REDIS: AddonRow = AddonRow {
         name: "Redis",
         plural: "redis",
         verb: "redis",
+ client_verb: "cli",
         noun: "Redis",
         archive_noun: "Redis",
         backup_method: BackupMethod::Restic,
@@ -183,6 +189,7 @@ const BUCKET: AddonRow = AddonRow {
         name: "ObjectBucket",
         plural: "objectbuckets",
         verb: "bucket",
+ client_verb: "info",
         noun: "bucket",
         archive_noun: "bucket",
         backup_method: BackupMethod::Restic,

@@ -55,6 +55,8 @@ pub struct Source {
     pub index: Option<&'static str>,
     /// Whether the API server is asked for [`Metadata`] alone.
     pub metadata_only: bool,
+    /// Whether objects are decoded with their `kind`, for a type that stands for several kinds.
+    pub keeps_kind: bool,
     /// Drops what is not to be kept. By default that is `managedFields`.
     pub trim: fn(&mut ObjectMeta),
     /// Objects in one page of a list.
@@ -78,10 +80,16 @@ impl Source {
             name: None,
             index: None,
             metadata_only: false,
+            keeps_kind: false,
             trim,
             page_size: PAGE,
             outlives_watch: false,
         }
+    }
+
+    /// All objects of one of the kinds that a type stands for.
+    pub fn keeping_kind(resource: ApiResource) -> Self {
+        Self { keeps_kind: true, ..Self::new(resource) }
     }
 
     /// The events of a watch of these objects, with a pause after each error.
@@ -270,6 +278,9 @@ impl Shared {
         let label = self.source.index.and_then(|name| metadata.labels.as_ref()?.get(name).cloned());
         (self.source.trim)(&mut metadata);
         data["metadata"] = json!(metadata);
+        if self.source.keeps_kind {
+            data["kind"] = json!(self.source.resource.kind);
+        }
         match serde_json::to_vec(&data).and_then(|bytes| (self.decode)(&bytes)) {
             Ok(object) => (key, Some(Entry { object, version, label })),
             Err(error) => {

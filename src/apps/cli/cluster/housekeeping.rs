@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::{Build, Release, ReleasePhase};
-use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
 use bko_backup_cluster::{Installation, InstallationArgs};
 use bko_base::clock::Clock;
@@ -13,7 +12,7 @@ use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use kube::api::{ListParams, ObjectMeta};
-use kube::{Api, ResourceExt as _};
+use kube::Api;
 use serde::Serialize;
 use serde_json::json;
 
@@ -90,10 +89,8 @@ fn project_of(metadata: &ObjectMeta) -> Option<&str> {
     metadata.namespace.as_deref()?.strip_prefix(&project::namespace(""))
 }
 
-fn kept_projects(Objects { apps, databases, volumes, stores, buckets, mariadbs }: &Objects) -> Vec<Item> {
-    let data = databases.iter().map(|it| &it.metadata).chain(volumes.iter().map(|it| &it.metadata));
-    let data = data.chain(stores.iter().map(|it| &it.metadata)).chain(buckets.iter().map(|it| &it.metadata));
-    let data = data.chain(mariadbs.iter().map(|it| &it.metadata));
+fn kept_projects(Objects { apps, data }: &Objects) -> Vec<Item> {
+    let data = data.iter().map(|it| &it.metadata);
     let mut kept = BTreeSet::from_iter(data.filter(|it| it.deletion_timestamp.is_none()).filter_map(project_of));
     kept.retain(|name| apps.iter().all(|app| project_of(&app.metadata) != Some(*name)));
     let item = |app: &str| Item {
@@ -107,15 +104,15 @@ fn kept_projects(Objects { apps, databases, volumes, stores, buckets, mariadbs }
 
 /// A restore or an upgrade leaves the earlier database running.
 fn unattached_databases(objects: &Objects) -> impl Iterator<Item = Item> {
-    objects.databases.iter().filter_map(move |database| {
-        let owner = objects.apps.iter().find(|app| app.metadata.namespace == database.metadata.namespace)?;
-        let (app, name) = (project_of(&database.metadata)?, database.name_any());
-        let is_attached = owner.spec.bindings.iter().any(|it| it.kind == DataKind::Postgres.name() && it.name == name);
+    objects.data.iter().filter_map(move |database| {
+        let (kind, owner) = (database.kind.addon().filter(|it| it.is_database())?, objects.app_in(database.namespace())?);
+        let (app, name) = (project_of(&database.metadata)?, database.name());
+        let is_attached = owner.spec.bindings.iter().any(|binding| binding.is_to(kind, name));
         (!is_attached && preview::parent(&owner.metadata).is_none()).then(|| Item {
             kind: "unattachedDatabase",
             app: app.into(),
             description: format!("database {name}, which is not attached"),
-            action: format!("bko-install app pg delete {name} --delete-data --app {app}"),
+            action: format!("bko-install app {} delete {name} --delete-data --app {app}", kind.verb()),
         })
     })
 }
@@ -147,9 +144,6 @@ fn orphaned_backups(Orphan { data, until, folders }: Orphan) -> Item {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use bko_apps_core::api::{App, Postgres};
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     use super::*;
@@ -166,23 +160,21 @@ mod tests {
     #[test]
     fn only_data_that_no_app_uses_is_listed() {
         let spec = json!({"bindings": [{"kind": "Postgres", "name": "db18"}, {"kind": "Redis", "name": "db"}]});
-        let app: App =
-            bko_base::json::from_value(&json!({"metadata": metadata("shop", "shop", 0), "spec": spec})).unwrap();
-        let databases = [("shop", "db"), ("shop", "db18"), ("blog", "a"), ("blog", "b")]
-            .map(|(app, name)| Arc::new(Postgres { metadata: metadata(app, name, 0), ..Postgres::default() }));
-        let (apps, databases) = (vec![Arc::new(app)], databases.into());
-        let objects = Objects {
-            apps,
-            databases,
-            volumes: Vec::new(),
-            stores: Vec::new(),
-            buckets: Vec::new(),
-            mariadbs: Vec::new(),
-        };
+        let database = |app, name| ("Postgres", app, name, json!({}));
+        let objects = Objects::of([
+            ("App", "shop", "shop", json!({"spec": spec})),
+            database("shop", "db"),
+            database("shop", "db18"),
+            database("blog", "a"),
+            database("blog", "b"),
+            ("MariaDB", "shop", "db18", json!({})),
+            ("Redis", "shop", "unused", json!({})),
+        ]);
         let items = kept_projects(&objects).into_iter().chain(unattached_databases(&objects));
         let want = [
             "bko-install app destroy --delete-data --app blog",
             "bko-install app pg delete db --delete-data --app shop",
+            "bko-install app mariadb delete db18 --delete-data --app shop",
         ];
         assert_eq!(Vec::from_iter(items.map(|item| item.action)), want);
     }

@@ -1,3 +1,4 @@
+use bko_apps_core::data_kind::DataKind;
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -14,9 +15,8 @@ async fn the_new_key_opens_a_copied_dump_and_log_and_a_wrong_identity_copies_not
     let [from, to] = ["old", "new"].map(|tag| Stored {
         project: "late".into(),
         tag: tag.into(),
-        storage: None,
+        kind: DataKind::Postgres,
         name: "db".into(),
-        is_mariadb: false,
     });
     let dumps = |data: &Stored| root.below(&data.folder()).unwrap();
     let log = |data: &Stored| root.below(&(data.log_folder().unwrap() + CHAIN)).unwrap();

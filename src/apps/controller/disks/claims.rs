@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bko_apps_core::api::{App, Binding, MariaDb, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{App, Binding, label};
+use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::disk::{Claim, Stop};
 use bko_apps_core::{preview, project, quantity};
@@ -92,39 +94,29 @@ impl FreeQuota {
 pub(super) struct Claims {
     apps: Cache<AppOutline>,
     claims: Cache<PersistentVolumeClaim>,
-    volumes: Cache<Volume>,
-    postgres: Cache<Postgres>,
-    mariadbs: Cache<MariaDb>,
-    redis: Cache<Redis>,
+    /// The objects of each kind that has claims.
+    owners: Vec<(DataKind, Cache<BackupSource>)>,
     quotas: Cache<ResourceQuota>,
     deployments: Cache<DeploymentOutline>,
 }
 
 impl Claims {
     pub(super) fn new() -> Self {
+        let with_claims = DataKind::ALL.into_iter().filter(|kind| kind.addon().is_none_or(AddonKind::has_server));
         Self {
             apps: Cache::new(Source::of::<App>()),
             claims: Cache::new(Source::of::<PersistentVolumeClaim>()),
-            volumes: Cache::new(Source::of::<Volume>()),
-            postgres: Cache::new(Source::of::<Postgres>()),
-            mariadbs: Cache::new(Source::of::<MariaDb>()),
-            redis: Cache::new(Source::of::<Redis>()),
+            owners: with_claims.map(|kind| (kind, Cache::new(Source::keeping_kind(kind.resource())))).collect(),
             quotas: Cache::new(Source::of::<ResourceQuota>()),
             deployments: Cache::new(Source { labels: Some(label::PROCESS.into()), ..Source::of::<Deployment>() }),
         }
     }
 
-    pub(super) fn watches(&self, client: &kube::Client) -> [Watch; 8] {
-        [
-            self.apps.watch(client, None),
-            self.claims.watch(client, None),
-            self.volumes.watch(client, None),
-            self.postgres.watch(client, None),
-            self.mariadbs.watch(client, None),
-            self.redis.watch(client, None),
-            self.quotas.watch(client, None),
-            self.deployments.watch(client, None),
-        ]
+    pub(super) fn watches(&self, client: &kube::Client) -> Vec<Watch> {
+        let mut all = vec![self.apps.watch(client, None), self.claims.watch(client, None)];
+        all.extend(self.owners.iter().map(|(_, cache)| cache.watch(client, None)));
+        all.extend([self.quotas.watch(client, None), self.deployments.watch(client, None)]);
+        all
     }
 
     /// The stopped apps, by namespace.
@@ -169,20 +161,12 @@ impl Claims {
     fn describe(&self, claim: &PersistentVolumeClaim, free: &mut FreeQuota, grace_seconds: u64) -> BoundClaim {
         let (namespace, name) = (claim.metadata.namespace(), claim.metadata.name());
         let app = app_of(namespace).and_then(|key| self.apps.get(&key.namespace, &key.name));
-        let volume = name.strip_prefix(&project::claim("")).and_then(|volume| self.volumes.get(namespace, volume));
+        let find = |kind: DataKind, name: &str| self.owners.iter().find(|it| it.0 == kind)?.1.get(namespace, name);
+        let volume = name.strip_prefix(&project::claim("")).and_then(|volume| find(DataKind::Volume, volume));
         let addon = addon_of(&claim.metadata);
-        let asked = match addon {
-            Some((AddonKind::Postgres, name)) => {
-                self.postgres.get(namespace, name).and_then(|it| it.spec.storage.clone())
-            }
-            Some((AddonKind::MariaDb, name)) => {
-                self.mariadbs.get(namespace, name).and_then(|it| it.spec.storage.clone())
-            }
-            Some((AddonKind::Redis, name)) => self.redis.get(namespace, name).and_then(|it| it.spec.storage.clone()),
-            Some((AddonKind::ObjectBucket, _)) | None => volume.as_ref().map(|volume| volume.spec.size.clone()),
-        };
+        let owner = addon.map_or_else(|| volume.clone(), |(kind, name)| find(kind.into(), name));
         // local-path cannot expand a claim, so after a resize only the owner's spec has the new size.
-        let asked = asked.as_deref().and_then(quantity::millis).unwrap_or_default();
+        let asked = owner.and_then(|owner| quantity::millis(owner.disk_size()?)).unwrap_or_default();
         let millis = requested_size(claim).map(|requested| free.grant(namespace, requested, asked));
         let size_bytes = millis.and_then(|millis| u64::try_from(millis / 1000).ok());
         let is_attached = |binding: &Binding| addon.is_some_and(|(kind, name)| binding.is_to(kind, name));

@@ -4,21 +4,25 @@ mod verdict;
 
 use std::sync::Arc;
 
-use bko_apps_core::api::{App, MariaDb, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::api::{App, label};
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::Place;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
 use bko_apps_data_core::location::DRILL;
 use bko_backup_cluster::Status;
+use bko_base::json;
+use bko_workload::fields::MetadataExt as _;
+use futures::future::try_join_all;
 use jiff::Timestamp;
-use kube::api::ListParams;
+use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt as _};
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::verdict::{ARCHIVE, Judge, Piece, State, lack};
-use crate::ops::context::{Context, Kind, Outcome, SILENCE_TIMEOUT, ask, settings, unless, unless_unknown};
+use crate::ops::context::{Context, Outcome, SILENCE_TIMEOUT, ask, settings, unless, unless_unknown};
 
 /// Each piece of data, and how it is backed up.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -79,74 +83,72 @@ impl Installation {
 /// All that holds data, and the apps that it belongs to.
 pub(crate) struct Objects {
     pub(crate) apps: Vec<Arc<App>>,
-    pub(crate) databases: Vec<Arc<Postgres>>,
-    pub(crate) volumes: Vec<Arc<Volume>>,
-    pub(crate) stores: Vec<Arc<Redis>>,
-    pub(crate) buckets: Vec<Arc<ObjectBucket>>,
-    pub(crate) mariadbs: Vec<Arc<MariaDb>>,
+    pub(crate) data: Vec<Arc<BackupSource>>,
 }
 
 impl Objects {
-    /// Those of one namespace, or of all.
+    /// Reads the objects of one namespace, or of all.
     pub(crate) async fn read(client: &Client, namespace: Option<&str>) -> Outcome<Self> {
-        let (apps, databases, volumes, stores, buckets, mariadbs) = tokio::try_join!(
-            list(client, namespace),
-            list(client, namespace),
-            list(client, namespace),
-            list(client, namespace),
-            list(client, namespace),
-            list(client, namespace),
-        )?;
-        Ok(Self { apps, databases, volumes, stores, buckets, mariadbs })
+        let apps = list(client, namespace, ApiResource::erase::<App>(&()));
+        let data = try_join_all(DataKind::ALL.map(|kind| list(client, namespace, kind.resource())));
+        let (apps, data) = tokio::try_join!(apps, data)?;
+        Ok(Self { apps, data: data.concat() })
     }
 
-    /// Only those of the projects that `is_shown`.
+    /// Keeps only the data of the projects that `is_shown`.
     pub(crate) fn among(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
-        let is_in = |namespace: Option<String>| namespace.as_deref().and_then(project_of).is_some_and(&is_shown);
-        // No `..`: the objects of a new kind must be hidden from other projects too.
-        let Self { apps: _, databases, volumes, stores, buckets, mariadbs } = &mut self;
-        databases.retain(|one| is_in(one.namespace()));
-        volumes.retain(|one| is_in(one.namespace()));
-        stores.retain(|one| is_in(one.namespace()));
-        buckets.retain(|one| is_in(one.namespace()));
-        mariadbs.retain(|one| is_in(one.namespace()));
+        self.data.retain(|one| project_of(one.namespace()).is_some_and(&is_shown));
         self
     }
 
-    /// By project and name. The data of a destroyed app counts too.
-    pub(crate) fn pieces(&self, place: Option<&Place>, now: Timestamp) -> Vec<Piece> {
-        // No `..`: the objects of a new kind must be listed too.
-        let Self { apps, databases, volumes, stores, buckets, mariadbs } = self;
-        let judge = |namespace: Option<&str>| {
-            let name = project_of(namespace?)?;
-            let is_own = |app: &&Arc<App>| app.metadata.namespace.as_deref() == namespace && app.name_any() == name;
-            let app = apps.iter().find(is_own).map(Arc::as_ref);
-            (!app.is_some_and(is_passing)).then(|| Judge { project: name.into(), app, place, now })
+    /// The App in a namespace. A destroyed app has none.
+    pub(crate) fn app_in(&self, namespace: &str) -> Option<&App> {
+        let is_own = |app: &&Arc<App>| {
+            app.metadata.namespace() == namespace && Some(app.metadata.name()) == project_of(namespace)
         };
+        self.apps.iter().find(is_own).map(Arc::as_ref)
+    }
+
+    /// Judges all data, by project and name. The data of a destroyed app counts too.
+    pub(crate) fn pieces(&self, place: Option<&Place>, now: Timestamp) -> Vec<Piece> {
         let mut all = Vec::new();
-        let databases = databases.iter().map(|one| BackupSource::from(one.as_ref()));
-        for database in databases.chain(mariadbs.iter().map(|one| BackupSource::from(one.as_ref()))) {
-            all.extend(judge(database.metadata.namespace.as_deref()).into_iter().flat_map(|it| it.database(&database)));
-        }
-        let volumes = volumes.iter().map(|one| (DataKind::Volume, BackupSource::from(one.as_ref())));
-        let stores = stores.iter().filter(|one| one.spec.persistent);
-        let stores = stores.map(|one| (DataKind::Redis, BackupSource::from(one.as_ref())));
-        let buckets = buckets.iter().map(|one| (DataKind::ObjectBucket, BackupSource::from(one.as_ref())));
-        for (_, backup_source) in volumes.chain(stores).chain(buckets) {
-            let namespace = backup_source.metadata.namespace.as_deref();
-            all.extend(judge(namespace).map(|it| it.snapshots(&backup_source)));
+        for source in self.data.iter().filter(|source| source.keeps_data()) {
+            let app = self.app_in(source.namespace());
+            let Some(project) = project_of(source.namespace()).filter(|_| !app.is_some_and(is_passing)) else { continue };
+            let judge = Judge { project: project.into(), app, place, now };
+            all.extend(if source.kind.is_database() { judge.database(source) } else { vec![judge.snapshots(source)] });
         }
         all.sort_by(|one, other| (&one.project, &one.name).cmp(&(&other.project, &other.name)));
+        all
+    }
+
+    /// Builds the objects from their JSON, and gives each the namespace of its project.
+    #[cfg(test)]
+    pub(crate) fn of<const N: usize>(objects: [(&str, &str, &str, serde_json::Value); N]) -> Self {
+        let mut all = Self { apps: Vec::new(), data: Vec::new() };
+        for (kind, project, name, mut object) in objects {
+            let metadata = serde_json::json!({"namespace": project::namespace(project), "name": name});
+            json::merge(&mut object, serde_json::json!({"kind": kind, "metadata": metadata}));
+            object.as_object_mut().unwrap().entry("spec").or_insert(serde_json::json!({}));
+            match kind {
+                "App" => all.apps.push(Arc::new(json::from_value(&object).unwrap())),
+                _ => all.data.push(Arc::new(json::from_value(&object).unwrap())),
+            }
+        }
         all
     }
 }
 
 /// A kind that is not served has no objects.
-async fn list<K: Kind>(client: &Client, namespace: Option<&str>) -> Outcome<Vec<Arc<K>>> {
-    let api = namespace.map_or_else(|| Api::<K>::all(client.clone()), |it| Api::namespaced(client.clone(), it));
-    let (plural, params) = (K::plural(&()).into_owned(), ListParams::default());
-    let listed = ask(format!("list {plural}"), unless(404, unless_unknown(&plural, api.list(&params)))).await?;
-    Ok(listed.flatten().into_iter().flat_map(|listed| listed.items).map(Arc::new).collect())
+async fn list<T: DeserializeOwned>(client: &Client, namespace: Option<&str>, kind: ApiResource) -> Outcome<Vec<Arc<T>>> {
+    let api: Api<DynamicObject> = match namespace {
+        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &kind),
+        None => Api::all_with(client.clone(), &kind),
+    };
+    let (plural, params) = (&kind.plural, ListParams::default());
+    let listed = ask(format!("list {plural}"), unless(404, unless_unknown(plural, api.list(&params)))).await?;
+    let objects = listed.flatten().into_iter().flat_map(|listed| listed.items);
+    objects.map(|object| Ok(Arc::new(json::from_value(&json::to_value(&object))?))).collect()
 }
 
 fn project_of(namespace: &str) -> Option<&str> {
@@ -168,30 +170,24 @@ pub(crate) async fn warn_of_new(ctx: &Context, app: &App, kind: DataKind, name: 
 
 #[cfg(test)]
 mod tests {
-    use serde::de::DeserializeOwned;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
-    fn object<T: DeserializeOwned>(project: &str, name: &str, labels: Value, spec: Value) -> Arc<T> {
-        let metadata = json!({"namespace": project::namespace(project), "name": name, "labels": labels});
-        Arc::new(bko_base::json::from_value(&json!({"metadata": metadata, "spec": spec})).unwrap())
-    }
-
     #[test]
     fn the_list_has_kept_data_and_neither_caches_nor_previews_nor_the_projects_of_others() {
-        let volume = |project| object(project, "data", json!({}), json!({"size": "1Gi"}));
-        let objects = Objects {
-            apps: vec![object("shop-pr-7", "shop-pr-7", json!({preview::PARENT: "shop"}), json!({}))],
-            databases: vec![object("shop", "db", json!({}), json!({}))],
-            volumes: ["shop", "shop-pr-7", "destroyed", "foreign"].map(volume).into(),
-            stores: vec![
-                object("shop", "queue", json!({}), json!({"persistent": true})),
-                object("shop", "cache", json!({}), json!({})),
-            ],
-            buckets: vec![object("shop", "files", json!({}), json!({}))],
-            mariadbs: Vec::new(),
-        };
+        let volume = |project| ("Volume", project, "data", json!({"spec": {"size": "1Gi"}}));
+        let objects = Objects::of([
+            ("App", "shop-pr-7", "shop-pr-7", json!({"metadata": {"labels": {preview::PARENT: "shop"}}})),
+            ("Postgres", "shop", "db", json!({})),
+            volume("shop"),
+            volume("shop-pr-7"),
+            volume("destroyed"),
+            volume("foreign"),
+            ("Redis", "shop", "queue", json!({"spec": {"persistent": true}})),
+            ("Redis", "shop", "cache", json!({})),
+            ("ObjectBucket", "shop", "files", json!({})),
+        ]);
         let installation =
             Installation { place: Some(Place::default()), archive: Some(Status::default()), is_drill: false };
         let safety = installation.answer(&objects.among(|name| name != "foreign"), false, Timestamp::UNIX_EPOCH);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_apps_core::api::Postgres;
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::NAMESPACE;
 use bko_base::json;
 use bko_runtime::lock;
@@ -67,7 +67,7 @@ impl Expiry {
         }
     }
 
-    pub(crate) fn sights(&self, databases: &[Arc<Postgres>], nodes: &[Arc<Node>], now: Timestamp) -> Vec<Seen> {
+    pub(crate) fn sights(&self, databases: &[Arc<BackupSource>], nodes: &[Arc<Node>], now: Timestamp) -> Vec<Seen> {
         let published = self.published.get(NAMESPACE, CONFIG_MAP).unwrap_or_default();
         let known = lock(&self.certificates);
         let kubelets = nodes.iter().map(|node| Certificate::Kubelet(node.name().into()));

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use bko_apps_core::api::{AddonStatus, AppStatus, Connection, READY, RehearsalPhase, Volume, VolumePhase, label};
+use bko_apps_core::api::{AppStatus, Connection, READY, RehearsalPhase, label};
 use bko_apps_core::backup_source::BackupSource;
-use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::{data_loss, preview, project};
@@ -106,47 +105,43 @@ fn lost(kind: DataKind, app: &str, name: &str, loss: &Condition) -> Sight {
     })
 }
 
-pub(crate) fn volume(volume: &Volume) -> Seen {
-    let ((app, name), status) = (names(&volume.metadata)?, volume.status.as_ref()?);
-    let sight = match data_loss::find(&status.conditions) {
-        Some(loss) => lost(DataKind::Volume, app, name, loss),
-        None if status.phase == Some(VolumePhase::Bound) => Sight::Well,
-        None => Sight::Unsure,
-    };
-    Some((format!("volume/{app}/{name}"), sight))
-}
-
-pub(crate) fn addon(kind: AddonKind, metadata: &ObjectMeta, status: Option<&AddonStatus>) -> Seen {
-    let ((app, name), verb) = (names(metadata)?, kind.verb());
-    if let Some(loss) = status.and_then(|status| data_loss::find(&status.conditions)) {
-        return Some((format!("{verb}/{app}/{name}"), lost(kind.into(), app, name, loss)));
-    }
-    let ready = status.and_then(|status| condition::find(&status.conditions, READY));
-    let sight = match (status.and_then(|status| status.phase.as_deref()), ready) {
-        (Some("Ready"), _) => Sight::Well,
-        (Some("Failed"), Some(ready)) => {
+/// Whether a volume or an add-on has lost its data, or an add-on has failed.
+pub(crate) fn health(data: &BackupSource) -> Seen {
+    let ((app, name), kind, verb) = (names(&data.metadata)?, data.kind, data.kind.verb());
+    let ready = condition::find(&data.conditions, READY).filter(|_| kind != DataKind::Volume);
+    let sight = match (data_loss::find(&data.conditions), data.phase.as_deref(), ready) {
+        (Some(loss), ..) => lost(kind, app, name, loss),
+        (_, Some("Ready" | "Bound"), _) => Sight::Well,
+        (_, Some("Failed"), Some(ready)) => {
             let title = format!("The add-on {name} ({kind}) of the app {app} has failed");
             let detail = format!("{}: {}", ready.reason, ready.message);
             passing_fault("addon", app, title, detail, format!("bko-install app {verb} info {name} --app {app}"))
         }
         _ => Sight::Unsure,
     };
-    Some((format!("{verb}/{app}/{name}"), sight))
+    let prefix = if kind == DataKind::Volume { "volume" } else { verb };
+    Some((format!("{prefix}/{app}/{name}"), sight))
 }
 
-pub(crate) fn dumps(database: &BackupSource, now: Timestamp) -> Seen {
-    let ((app, name), verb) = (names(&database.metadata)?, database.kind.verb());
-    let newest = database.data.backups.first();
-    let sight = match backups::trouble(database, now) {
-        Some(_) if newest.is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
+/// Whether the last backup of any kind of data has failed, or the next is overdue.
+pub(crate) fn backups(data: &BackupSource, now: Timestamp) -> Seen {
+    let ((app, name), kind, verb) = (names(&data.metadata)?, data.kind, data.kind.verb());
+    let sight = match backups::trouble(data, now) {
+        Some(_) if data.data.backups.first().is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
         Some(detail) => {
-            let title = format!("The database {name} of the app {app} has no recent successful backup");
+            let noun = if kind.is_database() { "database" } else { kind.row().noun };
+            let title = format!("The {noun} {name} of the app {app} has no recent successful backup");
             passing_fault("backup", app, title, detail, format!("bko-install app {verb} backups {name} --app {app}"))
         }
         None => Sight::Well,
     };
-    let suffix = if database.kind == DataKind::Postgres { String::new() } else { format!(".{verb}") };
-    Some((format!("dumps/{app}/{name}{suffix}"), sight))
+    // Stored ledgers have these keys.
+    let key = match kind {
+        DataKind::Postgres => format!("dumps/{app}/{name}"),
+        _ if kind.is_database() => format!("dumps/{app}/{name}.{verb}"),
+        _ => format!("data/{verb}/{app}/{name}"),
+    };
+    Some((key, sight))
 }
 
 pub(crate) fn log(database: &BackupSource, now: Timestamp) -> Seen {
@@ -162,20 +157,6 @@ pub(crate) fn log(database: &BackupSource, now: Timestamp) -> Seen {
         None => Sight::Well,
     };
     Some((format!("log/{app}/{name}"), sight))
-}
-
-/// The backups of a volume, a bucket or a key-value store. `verb` is its word below `app`.
-pub(crate) fn data((noun, verb): (&str, &str), data: &BackupSource, now: Timestamp) -> Seen {
-    let (app, name) = names(&data.metadata)?;
-    let sight = match backups::trouble(data, now) {
-        Some(_) if data.data.backups.first().is_some_and(|backup| backup.ended_at.is_none()) => Sight::Unsure,
-        Some(detail) => {
-            let title = format!("The {noun} {name} of the app {app} has no recent successful backup");
-            passing_fault("backup", app, title, detail, format!("bko-install app {verb} backups {name} --app {app}"))
-        }
-        None => Sight::Well,
-    };
-    Some((format!("data/{verb}/{app}/{name}"), sight))
 }
 
 pub(crate) fn certificate(map: &ConfigMap) -> Seen {
@@ -296,10 +277,10 @@ mod tests {
     fn lost_data_is_reported_with_the_command_that_restores_it() {
         let loss = data_loss::Cause::Wiped.condition(DataKind::Volume, "shop", "one", hour(1));
         let (metadata, status) = (json!({"namespace": "app-shop", "name": "one"}), json!({"conditions": [loss]}));
-        let of_volume = volume(&read(json!({"metadata": metadata, "spec": {"size": "1Gi"}, "status": status})));
+        let of_volume = health(&read(json!({"kind": "Volume", "metadata": metadata, "spec": {"size": "1Gi"}, "status": status})));
         let want = "The data of the volume one of the app shop is gone|bko-install app volumes restore one --as one --app shop|3600";
         assert_eq!(said(of_volume), want);
-        let of_database = said(addon(AddonKind::Postgres, &read(metadata), Some(&read(status))));
+        let of_database = said(health(&postgres(json!({"metadata": metadata, "spec": {}, "status": status}))));
         assert!(of_database.ends_with("is gone|bko-install app pg restore one --as one --app shop|3600"));
     }
 
@@ -324,7 +305,7 @@ mod tests {
                 "spec": {"backups": {"schedule": "0 2 * * *"}},
                 "status": {"conditions": conditions, "lastGoodBackup": hour(2), "backups": backups},
             });
-            said(dumps(&postgres(database), hour(now)))
+            said(super::backups(&postgres(database), hour(now)))
         };
         let lacks =
             "The database db of the app shop has no recent successful backup|bko-install app pg backups db --app shop|";
@@ -345,7 +326,7 @@ mod tests {
         let volume = |reason: &str, now: i64| {
             let spec = json!({"size": "1Gi", "backups": {"schedule": "0 2 * * *"}});
             let volume: bko_apps_core::api::Volume = read(object(spec, "Backups", reason));
-            said(data(("volume", "volumes"), &BackupSource::from(&volume), hour(now)))
+            said(backups(&BackupSource::from(&volume), hour(now)))
         };
         let lacks = "The volume one of the app shop has no recent successful backup|bko-install app volumes backups one --app shop|";
         assert_eq!([volume("Scheduled", 38), volume("Scheduled", 39)], ["Well", lacks]);

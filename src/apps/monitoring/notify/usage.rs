@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use bko_apps_core::claims;
-use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{Claim, Disk, Report, Stop};
 use bko_base::quantity::size;
 
@@ -20,13 +19,7 @@ const LARGEST_USERS: usize = 4;
 fn describe(Claim { namespace, name, .. }: &Claim) -> (String, String) {
     match project_of(namespace).zip(claims::owner_by_name(name)) {
         Some((app, (kind, name))) => {
-            let action = match kind {
-                DataKind::Volume | DataKind::MariaDb => "shell",
-                DataKind::Postgres => "psql",
-                DataKind::Redis => "cli",
-                DataKind::ObjectBucket => "info",
-            };
-            let command = format!("bko-install app {} {action} {name} --app {app}", kind.verb());
+            let command = format!("bko-install app {} {} {name} --app {app}", kind.verb(), kind.row().client_verb);
             (format!("{} {name} of the app {app}", kind.row().noun), command)
         }
         None => (format!("claim {namespace}/{name}"), USAGE.into()),

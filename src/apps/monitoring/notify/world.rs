@@ -2,9 +2,8 @@
 
 use std::sync::Mutex;
 
-use bko_apps_core::api::{self, LogDrain, MariaDb, ObjectBucket, Postgres, Redis, Volume};
+use bko_apps_core::api::{self, LogDrain};
 use bko_apps_core::backup_source::BackupSource;
-use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{self, Report};
@@ -48,11 +47,8 @@ fn trim_app(metadata: &mut ObjectMeta) {
 pub(crate) struct World {
     pub(crate) since: Timestamp,
     pub(crate) apps: Cache<App>,
-    databases: Cache<Postgres>,
-    mariadbs: Cache<MariaDb>,
-    stores: Cache<Redis>,
-    buckets: Cache<ObjectBucket>,
-    volumes: Cache<Volume>,
+    /// One for each kind of data.
+    data: [Cache<BackupSource>; DataKind::ALL.len()],
     certificates: Cache<ConfigMap>,
     outcome: Cache<ConfigMap>,
     report: Cache<ConfigMap>,
@@ -72,11 +68,7 @@ impl World {
         Self {
             since,
             apps: Cache::new(Source { trim: trim_app, ..Source::of::<api::App>() }),
-            databases: Cache::new(lean(Source::of::<Postgres>())),
-            mariadbs: Cache::new(lean(Source::of::<MariaDb>())),
-            stores: Cache::new(lean(Source::of::<Redis>())),
-            buckets: Cache::new(lean(Source::of::<ObjectBucket>())),
-            volumes: Cache::new(lean(Source::of::<Volume>())),
+            data: DataKind::ALL.map(|kind| Cache::new(lean(Source::keeping_kind(kind.resource())))),
             certificates: Cache::new(records),
             outcome: Cache::new(Source { name: Some(OUTCOME), ..Source::of::<ConfigMap>() }),
             report: Cache::new(Source { name: Some(disk::CONFIG_MAP), ..Source::of::<ConfigMap>() }),
@@ -96,13 +88,7 @@ impl World {
         all.extend([self.report.watch(client, Some(NAMESPACE)), self.drains.watch(client, None)]);
         all.extend(self.workloads.iter().map(|cache| cache.watch(client, None)));
         all.extend([self.expiry.watch(client), self.log_store.watch(client, Some(NAMESPACE))]);
-        all.extend(DataKind::ALL.map(|kind| match kind {
-            DataKind::Postgres => self.databases.watch(client, None),
-            DataKind::MariaDb => self.mariadbs.watch(client, None),
-            DataKind::Volume => self.volumes.watch(client, None),
-            DataKind::Redis => self.stores.watch(client, None),
-            DataKind::ObjectBucket => self.buckets.watch(client, None),
-        }));
+        all.extend(self.data.iter().map(|cache| cache.watch(client, None)));
         all.extend(settings.has_edge.then(|| self.certificates.watch(client, Some(edge::NAMESPACE))));
         all.extend(settings.archive_namespace.as_deref().map(|namespace| self.outcome.watch(client, Some(namespace))));
         all
@@ -147,35 +133,13 @@ impl World {
         let mut seen = Vec::from_iter(self.apps.all().iter().map(|app| faults::hold(app)));
         seen.extend(self.drains.all().iter().map(|drain| platform::drain(drain)));
         seen.push(self.log_store.get(NAMESPACE, STORE_REPORT).map(|report| platform::log_store(&report)));
-        for database in self.databases.all() {
-            let status = database.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::Postgres, &database.metadata, status));
-            let source = BackupSource::from(&*database);
-            seen.push(faults::dumps(&source, now));
-            seen.push(faults::log(&source, now));
-        }
-        for database in self.mariadbs.all() {
-            let status = database.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::MariaDb, &database.metadata, status));
-            seen.push(faults::dumps(&BackupSource::from(&*database), now));
-        }
-        for store in self.stores.all() {
-            let status = store.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::Redis, &store.metadata, status));
-            seen.push(faults::data(("Redis", "redis"), &BackupSource::from(&*store), now));
-        }
-        for bucket in self.buckets.all() {
-            let status = bucket.status.as_ref().map(|status| &status.addon);
-            seen.push(faults::addon(AddonKind::ObjectBucket, &bucket.metadata, status));
-            seen.push(faults::data(("bucket", "bucket"), &BackupSource::from(&*bucket), now));
-        }
-        for volume in self.volumes.all() {
-            seen.push(faults::volume(&volume));
-            seen.push(faults::data(("volume", "volumes"), &BackupSource::from(&*volume), now));
-        }
+        let mut data = Vec::from_iter(self.data.iter().flat_map(Cache::all));
+        seen.extend(data.iter().flat_map(|one| [faults::health(one), faults::backups(one, now)]));
+        data.retain(|one| one.kind == DataKind::Postgres);
+        seen.extend(data.iter().map(|database| faults::log(database, now)));
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
         seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));
-        seen.extend(self.expiry.sights(&self.databases.all(), &self.nodes.all(), now));
+        seen.extend(self.expiry.sights(&data, &self.nodes.all(), now));
         if let Some(namespace) = &settings.archive_namespace {
             let note = self.outcome.get(namespace, OUTCOME);
             seen.push(faults::archive(note.as_deref(), settings.archive_hours, self.since, now));

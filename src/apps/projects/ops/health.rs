@@ -1,12 +1,10 @@
 //! Finds the faults that an App's own status cannot report: a dead controller, and a failed add-on.
 
-use bko_apps_core::api::{AddonStatus, MANAGER};
-use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::api::MANAGER;
 use bko_apps_core::config::NAMESPACE;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::core::ObjectMeta;
 use kube::{Api, Client, ResourceExt as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -59,25 +57,17 @@ pub(crate) struct FailedAddon {
 }
 
 pub(crate) fn failed_addons(objects: &Objects) -> Vec<FailedAddon> {
-    let failed = |kind: AddonKind, metadata: &ObjectMeta, status: &AddonStatus| {
-        let name = metadata.name.clone().filter(|_| status.phase.as_deref() == Some("Failed"))?;
-        let app = objects.apps.iter().find(|app| app.metadata.namespace == metadata.namespace)?;
+    let failed = objects.data.iter().filter(|one| one.phase.as_deref() == Some("Failed")).filter_map(|one| {
+        let (kind, name, app) = (one.kind.addon()?, one.name().to_owned(), objects.app_in(one.namespace())?);
         let is_attached = app.spec.bindings.iter().any(|binding| binding.is_to(kind, &name));
-        let message = ready(&status.conditions).1.to_owned();
+        let message = ready(&one.conditions).1.to_owned();
         is_attached.then(|| FailedAddon { project: app.name_any(), kind: kind.to_string(), name, message })
-    };
-    let Objects { databases, stores, buckets, mariadbs, .. } = objects;
-    let databases = databases.iter().map(|it| failed(AddonKind::Postgres, &it.metadata, &it.status.as_ref()?.addon));
-    let stores = stores.iter().map(|it| failed(AddonKind::Redis, &it.metadata, &it.status.as_ref()?.addon));
-    let buckets = buckets.iter().map(|it| failed(AddonKind::ObjectBucket, &it.metadata, &it.status.as_ref()?.addon));
-    let mariadbs = mariadbs.iter().map(|it| failed(AddonKind::MariaDb, &it.metadata, &it.status.as_ref()?.addon));
-    databases.chain(mariadbs).chain(stores).chain(buckets).flatten().collect()
+    });
+    failed.collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use bko_base::json::from_value;
     use serde_json::json;
 
@@ -96,16 +86,14 @@ mod tests {
     #[test]
     fn only_an_attached_add_on_that_has_failed_counts_against_its_app() {
         let bindings = json!([{"kind": "Postgres", "name": "db"}, {"kind": "Postgres", "name": "good"}]);
-        let app = json!({"metadata": {"namespace": "app-shop", "name": "shop"}, "spec": {"bindings": bindings}});
-        let databases =
-            [("shop", "db", "Failed"), ("shop", "good", "Ready"), ("shop", "old", "Failed"), ("blog", "db", "Failed")];
-        let databases = databases.map(|(project, name, phase)| {
-            let metadata = json!({"namespace": format!("app-{project}"), "name": name});
-            Arc::new(from_value(&json!({"metadata": metadata, "spec": {}, "status": {"phase": phase}})).unwrap())
-        });
-        let (apps, (volumes, stores, buckets, mariadbs)) =
-            (vec![Arc::new(from_value(&app).unwrap())], Default::default());
-        let failed = failed_addons(&Objects { apps, databases: databases.into(), volumes, stores, buckets, mariadbs });
+        let database = |project, name, phase: &str| ("Postgres", project, name, json!({"status": {"phase": phase}}));
+        let failed = failed_addons(&Objects::of([
+            ("App", "shop", "shop", json!({"spec": {"bindings": bindings}})),
+            database("shop", "db", "Failed"),
+            database("shop", "good", "Ready"),
+            database("shop", "old", "Failed"),
+            database("blog", "db", "Failed"),
+        ]));
         assert_eq!(json!(failed), json!([{"project": "shop", "kind": "Postgres", "name": "db", "message": ""}]));
     }
 }

@@ -1,6 +1,6 @@
 //! Decides when an expiry is near enough for a warning, and what that says. Pure.
 
-use bko_apps_core::api::Postgres;
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_data_core::collations;
 use bko_base::condition;
 use jiff::civil::{Date, date};
@@ -125,14 +125,14 @@ pub(super) fn release(now: Timestamp) -> Seen {
     Some(("expiry.release".into(), sight))
 }
 
-fn names(database: &Postgres) -> Option<(&str, &str)> {
+fn names(database: &BackupSource) -> Option<(&str, &str)> {
     Some((project_of(database.metadata.namespace.as_deref()?)?, database.metadata.name.as_deref()?))
 }
 
 /// A major version appears each autumn, 15 in 2022, and gets its last fixes in November five years later.
-pub(super) fn postgres_version(database: &Postgres, now: Timestamp) -> Seen {
+pub(super) fn postgres_version(database: &BackupSource, now: Timestamp) -> Seen {
     let (app, name) = names(database)?;
-    let major: u8 = database.status.as_ref()?.version.as_ref()?.parse().ok()?;
+    let major: u8 = Some(database.database()).filter(|it| !it.is_external())?.version.as_ref()?.parse().ok()?;
     let (key, year, today) = (format!("postgres-version/{app}/{name}"), 2012 + i16::from(major), day_of(now));
     if today < date(year, 5, 1) {
         return Some((key, Sight::Well));
@@ -149,9 +149,9 @@ pub(super) fn postgres_version(database: &Postgres, now: Timestamp) -> Seen {
     Some((key, Sight::Failing(Fault { app: Some(app.into()), occurrence: verb.into(), ..fault })))
 }
 
-pub(super) fn collations(database: &Postgres) -> Seen {
+pub(super) fn collations(database: &BackupSource) -> Seen {
     let (app, name) = names(database)?;
-    let changed = condition::find(&database.status.as_ref()?.addon.conditions, collations::CONDITION);
+    let changed = condition::find(&database.conditions, collations::CONDITION);
     let sight = changed.map_or(Sight::Well, |changed| {
         let title = format!("The database {name} of {app} needs its indexes rebuilt");
         let detail = format!("{}; see docs/operate/long-term.md#collations", changed.message);
@@ -179,8 +179,9 @@ mod tests {
         fault(seen).map(|fault| fault.occurrence).unwrap_or_default()
     }
 
-    fn database(status: Value) -> Postgres {
-        let object = json!({"metadata": {"namespace": "app-shop", "name": "db"}, "spec": {}, "status": status});
+    fn database(status: Value) -> BackupSource {
+        let metadata = json!({"namespace": "app-shop", "name": "db"});
+        let object = json!({"kind": "Postgres", "metadata": metadata, "spec": {}, "status": status});
         bko_base::json::from_value(&object).unwrap()
     }
 

@@ -4,14 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{App, label};
-use bko_apps_core::backup_source::BackupSource;
+use bko_apps_core::backup_source::{BackupSource, Details};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::Disk;
 use bko_apps_core::{claims, preview, project};
 use bko_apps_metrics::samples::Samples;
 use bko_workload::fields::MetadataExt as _;
-use kube::core::ObjectMeta;
 
 use super::model::{ClusterUsage, NodeDiskUsage, UsageAmounts, UsageItem, UsageTotal};
 use crate::data::ops::safety::Objects;
@@ -83,47 +82,31 @@ impl Observed {
         }
     }
 
-    fn exists(&self, namespace: &str, (kind, name): (DataKind, &str)) -> bool {
-        let is_it = |metadata: &ObjectMeta| metadata.namespace() == namespace && metadata.name() == name;
-        match kind {
-            DataKind::Volume => self.objects.volumes.iter().any(|one| is_it(&one.metadata)),
-            DataKind::Postgres => self.objects.databases.iter().any(|one| is_it(&one.metadata)),
-            DataKind::MariaDb => self.objects.mariadbs.iter().any(|one| is_it(&one.metadata)),
-            DataKind::Redis => self.objects.stores.iter().any(|one| is_it(&one.metadata)),
-            DataKind::ObjectBucket => self.objects.buckets.iter().any(|one| is_it(&one.metadata)),
-        }
+    fn find(&self, namespace: &str, (kind, name): (DataKind, &str)) -> Option<&BackupSource> {
+        let mut all = self.objects.data.iter().map(AsRef::as_ref);
+        all.find(|one: &&BackupSource| (one.kind, one.namespace(), one.name()) == (kind, namespace, name))
     }
 
-    /// Whether a database is still being filled from a backup, after which its app may switch to it.
-    fn is_being_restored(&self, namespace: &str, (kind, name): (DataKind, &str)) -> bool {
-        let postgres = self.objects.databases.iter().map(|one| BackupSource::from(one.as_ref()));
-        let mut all = postgres.chain(self.objects.mariadbs.iter().map(|one| BackupSource::from(one.as_ref())));
-        all.any(|one| {
-            (one.kind, one.namespace(), one.name()) == (kind, namespace, name) && one.pending_recovery().is_some()
-        })
-    }
-
-    fn data_key(&self, app: &App, (kind, name): (DataKind, &str)) -> Key {
-        let (project, verb) = (app.metadata.name(), kind.verb());
+    fn data_key(app: &App, data: &BackupSource) -> Key {
+        let (project, kind, name, verb) = (app.metadata.name(), data.kind, data.name(), data.kind.verb());
         let is_attached = app.spec.bindings.iter().any(|it| it.addon_kind() == kind.addon() && it.name == name);
-        let group = match kind {
-            DataKind::Postgres | DataKind::MariaDb
-                if self.is_being_restored(app.metadata.namespace(), (kind, name)) =>
-            {
+        let group = match data.details {
+            // The app may switch to a database once that is restored.
+            Details::Database(_) if data.pending_recovery().is_some() => {
                 return Key::new("databases", Some(project), name);
             }
             // After a switch, only the old database has the writes since the time of the restore.
-            DataKind::Postgres | DataKind::MariaDb if !is_attached => {
+            Details::Database(_) if !is_attached => {
                 let command = format!(
                     "bko-install app {verb} backup {name} -a {project} && \
                      bko-install app {verb} delete {name} --delete-data -a {project}"
                 );
                 return Key::new("unused-databases", Some(project), name).freed_by(command);
             }
-            DataKind::Postgres | DataKind::MariaDb => "databases",
-            DataKind::Volume => "volumes",
-            DataKind::Redis => "redis",
-            DataKind::ObjectBucket => "buckets",
+            Details::Database(_) => "databases",
+            Details::Volume(_) => "volumes",
+            Details::Redis(_) => "redis",
+            Details::Bucket(_) => "buckets",
         };
         let advice =
             if kind == DataKind::Postgres { "  # then TRUNCATE or DROP TABLE; DELETE frees nothing" } else { "" };
@@ -133,10 +116,11 @@ impl Observed {
     fn claim_key(&self, namespace: &str, claim: &str) -> Key {
         let sample = self.samples.claims.get(&format!("{namespace}/{claim}"));
         let labelled = sample.and_then(|sample| claims::owner_by_labels(&sample.labels));
-        self.key(namespace, claim, |app| match labelled.or_else(|| claims::owner_by_name(claim)) {
-            Some(owner) if self.exists(namespace, owner) => self.data_key(app, owner),
+        let owner = labelled.or_else(|| claims::owner_by_name(claim));
+        self.key(namespace, claim, |app| match (owner.and_then(|owner| self.find(namespace, owner)), owner) {
+            (Some(data), _) => Self::data_key(app, data),
             // A name alone does not prove that the claim is left from a deleted volume or add-on.
-            Some((kind, _)) if sample.is_some_and(|sample| sample.labels.contains_key(own_label(kind))) => {
+            (_, Some((kind, _))) if sample.is_some_and(|sample| sample.labels.contains_key(own_label(kind))) => {
                 let command = format!("kubectl -n {namespace} delete pvc {claim}");
                 Key::new("kept-data", Some(app.metadata.name()), claim).freed_by(command)
             }
@@ -145,8 +129,8 @@ impl Observed {
     }
 
     fn pod_key(&self, namespace: &str, pod: &str, labels: &BTreeMap<String, String>) -> Key {
-        self.key(namespace, pod, |app| match claims::owner_by_labels(labels) {
-            Some(owner) if self.exists(namespace, owner) => self.data_key(app, owner),
+        self.key(namespace, pod, |app| match claims::owner_by_labels(labels).and_then(|it| self.find(namespace, it)) {
+            Some(data) => Self::data_key(app, data),
             _ if labels.contains_key(label::BUILD) => {
                 Key::new("builds", Some(app.metadata.name()), app.metadata.name())
             }
@@ -172,10 +156,10 @@ impl Observed {
         let mut add = |key: Key, amounts: UsageAmounts| all.entry(key).or_default().include(amounts);
         let on_disk = |disk_bytes: Option<u64>| UsageAmounts { disk_bytes, ..UsageAmounts::default() };
         let mut in_buckets = 0_u64;
-        for bucket in &self.objects.buckets {
+        for data in &self.objects.data {
+            let Details::Bucket(bucket) = &data.details else { continue };
             let bytes = bucket.status.as_ref().and_then(|status| u64::try_from(status.bytes?).ok());
-            let (namespace, name) = (bucket.metadata.namespace(), bucket.metadata.name());
-            add(self.key(namespace, name, |app| self.data_key(app, (DataKind::ObjectBucket, name))), on_disk(bytes));
+            add(self.key(data.namespace(), data.name(), |app| Self::data_key(app, data)), on_disk(bytes));
             in_buckets = in_buckets.saturating_add(bytes.unwrap_or(0));
         }
         for ((namespace, name), used) in self.claims() {

@@ -3,27 +3,19 @@
 use std::sync::Arc;
 
 use bko_base::json::from_value;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::*;
 
-fn in_shop(name: &str, spec: Value) -> Value {
-    json!({"metadata": {"namespace": "app-shop", "name": name}, "spec": spec})
-}
-
 fn server() -> Observed {
-    let shop = in_shop("shop", json!({"bindings": [{"kind": "Postgres", "name": "db"}]}));
-    let metadata = json!({"namespace": "app-shop-pr-1", "name": "shop-pr-1", "labels": {preview::PARENT: "shop"}});
-    let mut bucket = in_shop("files", json!({}));
-    bucket["status"] = json!({"bytes": 25});
-    let objects = Objects {
-        apps: [shop, json!({"metadata": metadata, "spec": {}})].map(|app| Arc::new(from_value(&app).unwrap())).into(),
-        databases: ["db", "old"].map(|name| Arc::new(from_value(&in_shop(name, json!({}))).unwrap())).into(),
-        volumes: vec![Arc::new(from_value(&in_shop("data", json!({"size": "1Gi"}))).unwrap())],
-        stores: Vec::new(),
-        mariadbs: Vec::new(),
-        buckets: vec![Arc::new(from_value(&bucket).unwrap())],
-    };
+    let objects = Objects::of([
+        ("App", "shop", "shop", json!({"spec": {"bindings": [{"kind": "Postgres", "name": "db"}]}})),
+        ("App", "shop-pr-1", "shop-pr-1", json!({"metadata": {"labels": {preview::PARENT: "shop"}}})),
+        ("Postgres", "shop", "db", json!({})),
+        ("Postgres", "shop", "old", json!({})),
+        ("Volume", "shop", "data", json!({"spec": {"size": "1Gi"}})),
+        ("ObjectBucket", "shop", "files", json!({"status": {"bytes": 25}})),
+    ]);
     let claims = [
         ("app-shop", "vol-data", 300),
         ("app-shop", "postgres-db", 90),
@@ -129,6 +121,6 @@ fn an_unused_database_is_backed_up_before_its_deletion_and_one_being_restored_ge
     let mut observed = server();
     let want = "bko-install app pg backup old -a shop && bko-install app pg delete old --delete-data -a shop";
     assert_eq!(advice(&observed), ("unused-databases".into(), Some(want.into())));
-    Arc::make_mut(&mut observed.objects.databases[1]).spec.recovery = from_value(&json!({"from": "db"})).unwrap();
+    Arc::make_mut(&mut observed.objects.data[1]).recovery = from_value(&json!({"from": "db"})).unwrap();
     assert_eq!(advice(&observed), ("databases".into(), None));
 }

@@ -8,16 +8,19 @@ use super::derived::{LOG_STORE, suits_log_store};
 use super::private_images::texts;
 use super::{is_on, text};
 
+/// The values with the images of add-ons' servers, each with what uses it.
+pub(super) const ADDON_IMAGES: [(&str, &str); 5] = [
+    ("apps.addons.images.postgres", "PostgreSQL add-ons"),
+    ("apps.addons.images.cnpg", "PostgreSQL add-ons of CloudNativePG"),
+    ("apps.addons.images.mariadb", "MariaDB add-ons"),
+    ("apps.addons.images.valkey", "Valkey add-ons"),
+    ("apps.addons.images.redis", "Redis add-ons"),
+];
+
 /// Every image that apps can use with these values, apart from our own and those of the apps themselves.
 pub(super) fn used(values: &Values) -> Vec<(String, &'static str)> {
-    let mut sources = vec![
-        ("daemon.image", "builds of apps"),
-        ("apps.addons.images.postgres", "PostgreSQL add-ons"),
-        ("apps.addons.images.cnpg", "PostgreSQL add-ons of CloudNativePG"),
-        ("apps.addons.images.mariadb", "MariaDB add-ons"),
-        ("apps.addons.images.valkey", "Valkey add-ons"),
-        ("apps.addons.images.redis", "Redis add-ons"),
-    ];
+    let mut sources = vec![("daemon.image", "builds of apps")];
+    sources.extend(ADDON_IMAGES);
     if !text(values, "apps.builder").is_empty() {
         sources.push(("apps.builder", "builds with buildpacks"));
         sources.push(("apps.builderRunImage", "the base of apps that buildpacks build"));

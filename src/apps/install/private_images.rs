@@ -13,6 +13,7 @@ use bko_workload::{lists, node_fields};
 use k8s_openapi::api::core::v1::Node;
 use serde_json::Value;
 
+use super::images::ADDON_IMAGES;
 use super::is_on;
 use super::relayed::RelayedImage;
 
@@ -23,19 +24,13 @@ const RELAY_FIX: &str = "the registry of apps needs a login in imagePullSecrets,
                          registries.http for a registry without a public certificate; if the nodes pull this image \
                          without a pull Secret, use --set apps.privateImages.detect=false";
 
-/// The values with the images that the pods and builds of projects use. Each is an image, or a map of images.
-const IMAGE_VALUES: [&str; 11] = [
+/// The values with the images that projects use beside those of add-ons. Each is an image, or a map of images.
+const IMAGE_VALUES: [&str; 5] = [
     IMAGE,
     "daemon.image",
     "apps.builder",
     "backup.resticImage",
     "backup.rcloneImage",
-    "apps.addons.images.postgres",
-    "apps.addons.images.cnpg",
-    "apps.addons.images.mariadb",
-    "apps.addons.images.valkey",
-    "apps.addons.images.redis",
-    "apps.addons.images.scratch",
 ];
 
 /// Registries on which a private image says nothing about the images of other owners.
@@ -51,7 +46,8 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
 pub(super) fn images(values: &Values) -> Vec<&str> {
     let prefixes = private_prefixes(values);
     let mut all = texts(values, LIST);
-    for image in IMAGE_VALUES.into_iter().flat_map(|name| texts(values, name)) {
+    let of_addons = ADDON_IMAGES.into_iter().map(|(value, _)| value).chain(["apps.addons.images.scratch"]);
+    for image in IMAGE_VALUES.into_iter().chain(of_addons).flat_map(|name| texts(values, name)) {
         if prefixes.iter().any(|prefix| image.starts_with(prefix.as_str())) && !all.contains(&image) {
             all.push(image);
         }

@@ -170,7 +170,7 @@ impl Scratch {
         let mut keys = BTreeSet::from_iter(daemons().await?);
         if let Some(project) = api::get(client, &path(&self.project())).await?.object::<Metadata>()? {
             if project.metadata.deletion_timestamp.is_none() {
-                lifecycle::destroy(&trial.context(&self.app())?, true, || Ok(())).await?;
+                lifecycle::destroy(&trial.context(&self.app())?, None, true).await?;
             }
             until_gone(trial, &path(&self.project())).await?;
         }

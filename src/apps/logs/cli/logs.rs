@@ -5,7 +5,6 @@ use std::io::IsTerminal as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bko_apps_core::api::ReleaseSpec;
-use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::validate;
 use bko_apps_drains::store::wire::MAX_LINES;
 use bko_base::printable::printable;
@@ -213,7 +212,7 @@ async fn source_names(app: &Backend) -> Outcome<BTreeSet<String>> {
     let addons = app.addons().await?.into_iter();
     names.extend(
         addons
-            .filter(|addon| matches!(addon.kind, AddonKind::Postgres | AddonKind::MariaDb | AddonKind::Redis))
+            .filter(|addon| addon.kind.has_server())
             .map(|addon| addon.name),
     );
     Ok(names)

@@ -49,7 +49,7 @@ async fn delete(call: Call) -> Outcome<Reported<Destruction>> {
     find(&call, Right::Manage, |project| project.may_delete).await?;
     let events = Events::default();
     let ctx = open(&call, events.sink()).await?.based_on(None);
-    lifecycle::destroy_as(&ctx, signed_in(&call), true, || Ok(())).await?;
+    lifecycle::destroy(&ctx, signed_in(&call), true).await?;
     Ok(events.with(Destruction { delete_data: true }))
 }
 

@@ -147,7 +147,7 @@ async fn info(call: Call) -> Outcome<Versioned<Info>> {
 async fn destroy(call: Call, asked: Destruction) -> Outcome<Reported<Destruction>> {
     let events = Events::default();
     let ctx = open(&call, events.sink()).await?;
-    lifecycle::destroy_as(&ctx, signed_in(&call), asked.delete_data, || Ok(())).await?;
+    lifecycle::destroy(&ctx, signed_in(&call), asked.delete_data).await?;
     Ok(events.with(asked))
 }
 

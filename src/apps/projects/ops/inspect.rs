@@ -66,12 +66,7 @@ pub async fn apps(client: Client) -> Outcome<Vec<App>> {
     Ok(ask("list apps", unless(404, apps.list(&ListParams::default()))).await?.ok_or_else(not_installed)?.items)
 }
 
-/// What the app runs now.
-pub async fn info(ctx: &Context) -> Outcome<Info> {
-    describe(ctx, ctx.app().await?).await
-}
-
-/// The same of an App that has just been read.
+/// What an App runs now.
 pub(crate) async fn describe(ctx: &Context, app: App) -> Outcome<Info> {
     let status = app.status.unwrap_or_default();
     let (live, cause) = (ctx.release(status.live_release).await?, Cause::of_app(ctx, &status).await);

@@ -204,18 +204,8 @@ pub(crate) async fn until_seen(ctx: &Context) -> Outcome {
     .await
 }
 
-/// Deletes the app, and with `delete_data` its namespace. `consent` is the last check before anything is deleted.
-pub async fn destroy(ctx: &Context, delete_data: bool, consent: impl FnOnce() -> Outcome) -> Outcome {
-    destroy_as(ctx, None, delete_data, consent).await
-}
-
-/// The same for a caller of the console, or without one for a kubeconfig.
-pub(crate) async fn destroy_as(
-    ctx: &Context,
-    caller: Option<&Caller>,
-    delete_data: bool,
-    consent: impl FnOnce() -> Outcome,
-) -> Outcome {
+/// Deletes the app, and with `delete_data` its namespace. `caller` is the console's user, or `None` for a kubeconfig.
+pub async fn destroy(ctx: &Context, caller: Option<&Caller>, delete_data: bool) -> Outcome {
     let space = &ctx.namespace;
     // The data of an app that was destroyed before can still be deleted.
     if !delete_data || namespace(ctx).await?.is_none() {
@@ -234,7 +224,6 @@ pub(crate) async fn destroy_as(
     if ctx.version.is_some() {
         version::check(ctx, &ctx.app().await?)?;
     }
-    consent()?;
     let app = ctx.get::<App>(&ctx.name).await?;
     // Who may only delete a kept project has no right to an app that was made there meanwhile.
     if app.is_some() && caller.is_some_and(|caller| !caller.may(Right::Manage, Some(&ctx.name))) {

@@ -116,11 +116,7 @@ impl Backend for Cluster {
         act != Act::Prewarm || self.acts(project).contains(&act)
     }
 
-    async fn act(&self, project: &Summary, act: Act) -> Outcome<String> {
-        Ok(self.act_with_handle(project, act).await?.message)
-    }
-
-    async fn act_with_handle(&self, project: &Summary, act: Act) -> Outcome<Acted> {
+    async fn act(&self, project: &Summary, act: Act) -> Outcome<Acted> {
         answered(acts::act(&self.api(), &project.key, act, &self.settings)).await
     }
 

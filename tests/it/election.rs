@@ -47,7 +47,7 @@ async fn term(flags: &[&str]) -> (Value, Vec<u64>, u64) {
     let config =
         lease::Config { namespace: "a".into(), name: "b".into(), identity: "c".into(), clock: Clock::default() };
     let (sender, mut leading) = watch::channel(false);
-    let run = lease::run_with(kube::Client::new(server, "a"), config, timing, sender, CancellationToken::new());
+    let run = lease::run(kube::Client::new(server, "a"), config, timing, sender, CancellationToken::new());
     let watched = async {
         leading.wait_for(|leads| *leads).await.unwrap();
         leading.wait_for(|leads| !leads).await.unwrap();

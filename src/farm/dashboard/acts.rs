@@ -51,7 +51,7 @@ pub(crate) async fn act(call: Call, ActRequest { act, because }: ActRequest) -> 
     }
     // One host has no audit trail but its log.
     tracing::info!(project.key = project.key, ?act, because, "an administrator acts on a project");
-    let Acted { message, handle } = state.0.act_with_handle(&project, act).await?;
+    let Acted { message, handle } = state.0.act(&project, act).await?;
     Ok(ActDone { act, because, message, handle })
 }
 

@@ -47,12 +47,8 @@ pub trait Backend: Send + Sync {
     }
 
     /// Does one of [`Self::acts`], and says in a sentence what became of it. It cuts no build, but is `Refused`.
-    async fn act(&self, project: &Summary, act: Act) -> Outcome<String>;
-
-    /// Carries out an act, and returns a handle if it continues and [`Self::progress`] can report on it.
-    async fn act_with_handle(&self, project: &Summary, act: Act) -> Outcome<Acted> {
-        Ok(Acted { message: self.act(project, act).await?, handle: None })
-    }
+    /// The answer has a handle if the act continues and [`Self::progress`] can report on it.
+    async fn act(&self, project: &Summary, act: Act) -> Outcome<Acted>;
 
     /// How far the deletion with this handle has come, in a cluster.
     async fn progress(&self, _key: &str, _handle: &str) -> Outcome<DiscardProgress> {

@@ -41,12 +41,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Takes part in the election until `shutdown`, and tells `leading` how it
 /// stands. Gives the lease back at the end, so that a successor need not wait.
-pub async fn run(client: Client, config: Config, leading: watch::Sender<bool>, shutdown: CancellationToken) {
-    run_with(client, config, Timing::default(), leading, shutdown).await;
-}
-
-/// Like [`run`], with other timers than the default ones.
-pub async fn run_with(
+pub async fn run(
     client: Client,
     config: Config,
     timing: Timing,

@@ -91,7 +91,7 @@ impl Server {
         let election = async move {
             if let Some(Candidate { identity, timing }) = candidate {
                 let lease = lease::Config { namespace, name, identity, clock };
-                lease::run_with(client, lease, timing, sender, until).await;
+                lease::run(client, lease, timing, sender, until).await;
             } else {
                 until.cancelled().await;
                 sender.send_replace(false);

@@ -11,7 +11,7 @@ use bko_farm_history_core::question::Question;
 use serde_json::{Value, json};
 
 use crate::fixture::{found, row, stored, summary};
-use crate::{Act, Backend, State};
+use crate::{Act, Acted, Backend, State};
 
 /// Its history is away once the answers are used up.
 #[derive(Default)]
@@ -48,9 +48,9 @@ impl Backend for Farm {
         vec![Act::Prewarm]
     }
 
-    async fn act(&self, _: &Summary, act: Act) -> Outcome<String> {
+    async fn act(&self, _: &Summary, act: Act) -> Outcome<Acted> {
         self.asked.lock().unwrap().push(json!(act));
-        Ok("done".into())
+        Ok(Acted { message: "done".into(), handle: None })
     }
 
     fn client_lines(&self) -> Vec<String> {

@@ -12,7 +12,7 @@ use bko_farm_core::provisioner::Provisioner as _;
 use bko_farm_core::provisioner::project::{Detail, Phase, Selection, Summary};
 use bko_farm_core::queue;
 use bko_farm_dashboard::host::{HostCertificate, ThisHost};
-use bko_farm_dashboard::{Act, Backend, DaemonLog, DaemonLogQuery};
+use bko_farm_dashboard::{Act, Acted, Backend, DaemonLog, DaemonLogQuery};
 use bko_farm_history::collector::Collector;
 use bko_farm_history_core::question::Question;
 use futures::StreamExt as _;
@@ -90,7 +90,7 @@ impl Backend for ThisFarm {
         acts.into_iter().filter_map(|(act, is_offered)| is_offered.then_some(act)).collect()
     }
 
-    async fn act(&self, project: &Summary, act: Act) -> Outcome<String> {
+    async fn act(&self, project: &Summary, act: Act) -> Outcome<Acted> {
         let key: ProjectKey = project.key.parse().map_err(|error| Problem::new(Reason::Invalid, error))?;
         let told = match act {
             Act::Prewarm => {
@@ -110,7 +110,7 @@ impl Backend for ThisFarm {
                 None => "The project and its cache are being removed. This continues in the background.",
             },
         };
-        Ok(told.to_owned())
+        Ok(Acted { message: told.to_owned(), handle: None })
     }
 
     async fn daemon_log(&self, project: &Summary, query: DaemonLogQuery) -> Outcome<DaemonLog> {

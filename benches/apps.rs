@@ -307,6 +307,6 @@ async fn list_all(platform: &Platform) -> Result<Start> {
 }
 
 fn main() -> ExitCode {
-    bko_engine::runtime::descriptors::raise();
+    bko_runtime::descriptors::raise();
     bko_testkit::enter::<Cluster>(|cluster, runtime| report::exit(runtime.block_on(measure(&cluster))))
 }

@@ -93,6 +93,6 @@ async fn measure(cluster: &Cluster) -> Result<()> {
 }
 
 fn main() -> ExitCode {
-    bko_engine::runtime::descriptors::raise();
+    bko_runtime::descriptors::raise();
     bko_testkit::enter::<Cluster>(|cluster, runtime| report::exit(runtime.block_on(Box::pin(measure(&cluster)))))
 }

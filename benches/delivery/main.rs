@@ -142,6 +142,6 @@ async fn until_pods(
 }
 
 fn main() -> ExitCode {
-    bko_engine::runtime::descriptors::raise();
+    bko_runtime::descriptors::raise();
     bko_testkit::enter::<Cluster>(|cluster, runtime| report::exit(runtime.block_on(measure(&cluster))))
 }

@@ -144,7 +144,7 @@ async fn measure(cluster: Arc<Cluster>, part: &str) -> Result<()> {
 }
 
 fn main() -> ExitCode {
-    bko_engine::runtime::descriptors::raise();
+    bko_runtime::descriptors::raise();
     match std::env::args().nth(1).as_deref() {
         Some(part @ (OURS | BARE | IDLE)) => {
             bko_testkit::enter::<Cluster>(|cluster, runtime| report::exit(runtime.block_on(measure(cluster, part))))

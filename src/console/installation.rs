@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_runtime::server::Server;
 use bko_api::need::{PLATFORM_ADMIN, PLATFORM_VIEWER};
 use bko_api::{Call, Endpoint, Folder, Host, Operation, Outcome, Part, Problem, Reason, Running};
 use bko_backup_cluster::Status;
 use bko_engine::cli::exit::Code;
 use bko_engine::cluster::{Cluster, Limits};
 use bko_engine::inspect::{Inspection, Request, inspect};
-use bko_engine::runtime::server::Server;
 use include_dir::include_dir;
 use serde::Deserialize;
 use tokio::runtime::Handle;
@@ -47,7 +47,7 @@ type Answer = Outcome<Arc<Inspection>>;
 
 fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let Settings { namespace } = Settings::deserialize(host.settings)?;
-    anyhow::ensure!(bko_core::dns::is_label(&namespace), "namespace: expected the name of a namespace");
+    anyhow::ensure!(bko_base::dns::is_label(&namespace), "namespace: expected the name of a namespace");
     let work = Box::pin(super::metrics::export(host.server.client.clone(), namespace.clone(), host.registry));
     Ok(Running { work, ..Running::new(Inspector { server: host.server.clone(), namespace, kept: Arc::default() }) })
 }

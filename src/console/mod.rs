@@ -12,11 +12,11 @@ mod verbs;
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
+use bko_base::value::Format;
 use bko_core::bundle::embedded::Folder;
 use bko_core::family::Family;
 use bko_core::manifest::Rendered;
 use bko_core::profile::Values;
-use bko_core::value::Format;
 use bko_engine::cli::Global;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::platform::{Extension, Health, NextSteps, Roles, Run, Verbs};
@@ -76,7 +76,7 @@ fn is_origin(text: &str) -> bool {
     let Some(rest) = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")) else { return false };
     let rest = rest.strip_suffix('/').unwrap_or(rest);
     let (host, port) = rest.split_once(':').unwrap_or((rest, "443"));
-    bko_core::dns::is_name(host) && !port.starts_with('+') && port.parse::<u16>().is_ok_and(|port| port != 0)
+    bko_base::dns::is_name(host) && !port.starts_with('+') && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
 /// The text of the console's `settings.json`.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use bko_core::entry_point::Addresses;
 use bko_base::object::{Live, Object};
 use bko_core::manifest::Rendered;
 use bko_core::preflight::Finding;
@@ -11,7 +12,7 @@ use bko_core::profile::Values;
 use bko_engine::cli::platform::NextSteps;
 use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
 use bko_farm_core::config::{FarmConfig, GATEWAY_CONFIG_MAP};
-use bko_farm_core::install::dns::{self, Addresses};
+use bko_farm_core::install::dns;
 use bko_farm_core::install::preflight::ROUTE_SERVICE;
 use bko_farm_core::install::{caches, check, daemon, shared_certificate};
 use bko_farm_core::names::GROUP;

@@ -15,12 +15,12 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_base::object::Runlevel;
 use bko_core::certificate::issue::{IssueError, LiveSecrets, Outcome, materialise};
 use bko_core::certificate::{
     self, Authority, CertificateSpec, Decision, KeyState, LiveCertificate, LiveSecret, Malformed, Reason, SecretData,
     Usage, decide_authority, decide_leaf, secret_object,
 };
-use bko_core::object::Runlevel;
 use bko_farm_core::bundle::bundle;
 use jiff::Timestamp;
 use rustls::pki_types::pem::PemObject;

@@ -16,7 +16,7 @@ fn body<'a>(rendered: &'a Rendered, kind: &str, name: &str) -> &'a Value {
 #[test]
 fn daemons_are_kept_from_the_same_ranges_as_apps() {
     let rendered = embedded("default", &["networkPolicy.forkEgressStrict=false"]).unwrap();
-    let want: Vec<_> = bko_core::network::ranges::internal().iter().map(|range| json!(range.to_string())).collect();
+    let want: Vec<_> = bko_base::network::ranges::internal().iter().map(|range| json!(range.to_string())).collect();
     for name in ["buildkit-operator-daemon-egress", "buildkit-operator-fork-egress"] {
         let internet = body(&rendered, "NetworkPolicy", name)["spec"]["egress"][1]["to"].as_array().unwrap();
         let excepted = internet.iter().flat_map(|peer| peer["ipBlock"]["except"].as_array().unwrap().clone());

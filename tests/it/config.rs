@@ -1,7 +1,7 @@
 //! The server's configuration: its defaults, its flags, and its way from a profile to a pod.
 
+use bko_runtime::http::Bounds;
 use bko_core::manifest::Rendered;
-use bko_engine::runtime::http::Bounds;
 use bko_farm::gateway::rules::Rules;
 use bko_farm::server::ServerArgs;
 use bko_farm_core::build::pod::CONFIG_ANNOTATION;

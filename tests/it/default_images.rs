@@ -4,15 +4,15 @@ mod listed;
 
 use std::collections::BTreeSet;
 
+use bko_base::value::Type;
 use bko_core::bundle::{Bundle, embedded};
-use bko_core::value::Type;
 use bko_install::PLATFORM;
 use serde_json::{Value, json};
 
 const LIST: &str = "manifests/images.yaml";
 
 fn list() -> Value {
-    bko_core::yaml::from_str(&std::fs::read_to_string(LIST).unwrap()).unwrap()
+    bko_base::yaml::from_str(&std::fs::read_to_string(LIST).unwrap()).unwrap()
 }
 
 /// The images of an entry, or of a map of entries.

@@ -50,7 +50,7 @@ fn beside_the_farm_it_changes_only_the_list_of_secrets() {
         let others = rendered(profile, Vec::new()).objects.into_iter();
         for object in others.filter(|it| !["console", "monitors", "prometheus"].contains(&it.component.as_str())) {
             let is_same = *body(&both, &object.id.to_string()) == *object.body;
-            assert_eq!(is_same, object.id.name != bko_core::names::DECLARATIONS, "{profile}: {}", object.id);
+            assert_eq!(is_same, object.id.name != bko_base::names::DECLARATIONS, "{profile}: {}", object.id);
         }
     }
 }
@@ -112,7 +112,7 @@ fn an_export_declares_the_key_for_its_first_step() {
         run(0, &["export", "--profile=delivery", "--image=r.example/i:1", farm, "--set", CELLS, "--dir", dir]);
         let files = folder.path().read_dir().unwrap().map(|entry| entry.unwrap().path());
         let files = files.filter(|path| path.extension().is_some_and(|end| end == "yaml"));
-        let documents = files.flat_map(|path| bko_core::yaml::documents(&std::fs::read_to_string(path).unwrap()));
+        let documents = files.flat_map(|path| bko_base::yaml::documents(&std::fs::read_to_string(path).unwrap()));
         let objects: Vec<Value> = documents.map(Result::unwrap).collect();
         let declared: Vec<_> = objects.iter().filter_map(|object| object["data"]["secrets.json"].as_str()).collect();
         assert!(declared.len() == 1 && declared[0].contains("bko-delivery-key"), "{declared:?}");

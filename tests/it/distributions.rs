@@ -1,6 +1,6 @@
 //! What is read from the nodes of a distribution, and when their ports are refused.
 
-use bko_apps_registry::install::{FAMILY, address};
+use bko_apps_install::{FAMILY, address};
 use bko_core::derive::{NODES, SERVICES};
 use bko_core::preflight::CheckStatus::{Fail, Ok, Warn};
 use bko_core::preflight::ports::{self, CHARTS, PODS};

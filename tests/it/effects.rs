@@ -7,7 +7,7 @@ mod product;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_core::value::{Type, ValueSpec};
+use bko_base::value::{Type, ValueSpec};
 use bko_farm_core::api::BuildProject;
 use bko_install::PLATFORM;
 use kube::CustomResourceExt as _;

@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_core::clock::Clock;
-use bko_engine::runtime::election::ElectionArgs;
-use bko_engine::runtime::lease;
+use bko_base::clock::Clock;
+use bko_runtime::election::ElectionArgs;
+use bko_runtime::lease;
 use clap::Parser;
 use http::{Method, Request, Response};
 use kube::client::Body;

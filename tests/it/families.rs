@@ -147,7 +147,7 @@ fn the_nightly_backup_reads_secrets_in_the_installations_namespaces_and_in_no_ot
     let (bundle, set) = (PLATFORM.bundle().unwrap(), set.map(str::to_owned).into());
     let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named("apps", "i:1") }).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();
-    let reads = |object: &&bko_core::object::Object| object.body["rules"].to_string().contains("\"secrets\"");
+    let reads = |object: &&bko_base::object::Object| object.body["rules"].to_string().contains("\"secrets\"");
     let roles = rendered.objects.iter().filter(|object| object.component == "backup").filter(reads);
     let granted: Vec<_> = roles.map(|role| role.id.namespace.as_deref().unwrap_or("the whole cluster")).collect();
     assert_eq!(bko_backup_cluster::homes(&rendered, &values), granted.iter().copied().collect());

@@ -20,7 +20,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use bko_core::arch::Arch;
+use bko_base::arch::Arch;
 use bko_engine::image::elf::{ElfError, check};
 use bko_engine::image::{ImageError, Platform, Written, default_reference, native_arch, write};
 use serde_json::Value;
@@ -177,7 +177,7 @@ fn the_layout_reads_back_with_every_digest_size_and_type() {
     let run = &config["config"];
     assert_eq!((&run["User"], &run["Entrypoint"][0]), (&"65532:65532".into(), &"/bko-install".into()));
     assert_eq!(run["Env"], serde_json::json!(["PATH=/", "SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"]));
-    assert_eq!(run["Labels"]["org.opencontainers.image.version"], bko_core::VERSION);
+    assert_eq!(run["Labels"]["org.opencontainers.image.version"], bko_base::VERSION);
 
     let docker = layout.file("manifest.json");
     assert_eq!(docker[0]["RepoTags"], serde_json::json!([written.reference]));
@@ -250,7 +250,7 @@ fn the_default_reference_is_version_and_digest_of_the_executable() {
     let fixture = Fixture::new();
     let platform = fixture.executable(native(), b"x");
     let digest = hex::encode(Sha256::digest(std::fs::read(&platform.executable).unwrap()));
-    let want = format!("docker.io/library/bko-install:{}-{}", bko_core::VERSION, &digest[..12]);
+    let want = format!("docker.io/library/bko-install:{}-{}", bko_base::VERSION, &digest[..12]);
     assert_eq!(default_reference(&platform.executable).unwrap(), want);
     assert_eq!(image(&[platform], None).0.reference, want);
     assert!(default_reference(Path::new("/nowhere")).unwrap_err().to_string().contains("\"/nowhere\""));

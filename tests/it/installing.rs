@@ -13,7 +13,7 @@ fn sh(script: &str) -> String {
 #[test]
 fn the_version_begins_with_the_release_and_names_the_commit() {
     let printed = sh(&format!("'{}' --version", env!("CARGO_BIN_EXE_bko-install")));
-    let commit = printed.strip_prefix(&format!("bko-install {} (commit ", bko_core::VERSION)).expect(&printed);
+    let commit = printed.strip_prefix(&format!("bko-install {} (commit ", bko_base::VERSION)).expect(&printed);
     assert!(commit.strip_suffix(')').is_some_and(|commit| !commit.is_empty()), "{printed}");
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{read_to_string, write};
 use std::process::Command;
 
-use bko_core::emit::to_yaml;
+use bko_base::emit::to_yaml;
 use bko_core::manifest::Rendered;
 use bko_engine::commands;
 use bko_farm_core::build::DAEMON_SELECTOR;

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use bko_core::object::ObjectId;
+use bko_base::object::ObjectId;
 use bko_core::plan::{
     Consent, FieldConflict, FieldPolicy, Policy, drop_placeholders, helm_release, predecessors, resolve, taken_over,
     tracker, without, without_predecessors,

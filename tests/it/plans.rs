@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bko_core::object::{Object, ObjectId, Runlevel};
+use bko_base::object::{Object, ObjectId, Runlevel};
 use bko_core::plan::{
     Action, ApplyOptions, BrokenInvariant, Desired, Observation, Observations, Origin, Orphan, Plan, PlanError,
     Progress, Pruned, Record, Settings, check, difference, plan, unwanted,
@@ -321,7 +321,7 @@ fn a_record_that_is_not_as_it_should_be_is_a_change_by_itself() {
     assert_eq!(why(&|r| r.run.state = Progress::Failed, &same).unwrap(), "the last run failed");
     assert_eq!(
         why(&|r| r.run.version = "0.0.1".into(), &same).unwrap(),
-        format!("version 0.0.1 → {}", bko_core::VERSION)
+        format!("version 0.0.1 → {}", bko_base::VERSION)
     );
     assert_eq!(why(&|r| r.inventory[0].uid = None, &same).unwrap(), "the inventory changes");
     let other = Settings { profile: "default".into(), ..settings() };

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use bko_base::object::{Object, ObjectId, Runlevel};
 use bko_core::manifest::{self, Rendered};
-use bko_core::object::{Object, ObjectId, Runlevel};
 use bko_core::preflight::access::{self, ExtraOperations, Known, Needs};
 use bko_core::preflight::role::{self, ServiceAccount};
 use bko_core::preflight::schema::custom_resources;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_registry::install::{FAMILY, configuration};
+use bko_apps_install::{FAMILY, configuration};
 use bko_core::derive::NODES;
 use bko_core::manifest;
 use bko_core::preflight::requirements::{Listed, Observed};

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::object::Runlevel;
 use bko_core::bundle::Bundle;
-use bko_core::object::Runlevel;
 use bko_core::profile::{self, ProfileSource, Request, Values};
 use bko_install::PLATFORM;
 use serde_json::json;

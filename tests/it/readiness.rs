@@ -7,7 +7,7 @@
     reason = "a test reads its fixtures, and fails by panicking"
 )]
 
-use bko_core::readiness::{Around, Pin, State, assess, culprit};
+use bko_base::readiness::{Around, Pin, State, assess, culprit};
 use serde::Deserialize;
 use serde_json::Value;
 

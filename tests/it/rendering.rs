@@ -9,9 +9,9 @@
 
 use std::sync::LazyLock;
 
+use bko_base::emit::to_yaml;
+use bko_base::fault::Faults;
 use bko_core::bundle::Bundle;
-use bko_core::emit::to_yaml;
-use bko_core::fault::Faults;
 use bko_core::manifest::{self, Rendered, Renderer};
 use bko_core::preflight::images::images;
 use bko_core::profile::{self, Request};
@@ -897,7 +897,7 @@ fn labels_of_the_object_win_over_the_common_ones() {
             "app.kubernetes.io/instance": "buildkit-operator",
             "app.kubernetes.io/managed-by": "bko-install",
             "app.kubernetes.io/name": "own",
-            "app.kubernetes.io/version": bko_core::VERSION,
+            "app.kubernetes.io/version": bko_base::VERSION,
             "bko-install/component": "c",
             "z": "y",
         })

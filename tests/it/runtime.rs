@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_engine::runtime::queue::{Key, Next, Queue};
-use bko_engine::runtime::watches::{Cache, Signal, Source};
+use bko_runtime::queue::{Key, Next, Queue};
+use bko_runtime::watches::{Cache, Signal, Source};
 use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;

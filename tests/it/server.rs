@@ -1,7 +1,7 @@
 //! What the installer renders for one server, and what it reads of its node. `tests/node/apps` runs it.
 
+use bko_apps_install::{configuration, host_ports, next_steps};
 use bko_apps_core::api::Issuer;
-use bko_apps_registry::install::{configuration, host_ports, next_steps};
 use bko_core::derive::NODES;
 use bko_core::entry_point::{Addresses, EntryPoint};
 use bko_core::manifest::Rendered;
@@ -136,7 +136,7 @@ fn the_privileged_namespace_of_the_edge_is_audited_and_warns_of_nothing() {
 
 #[test]
 fn only_a_new_installation_on_one_server_gets_the_log_store() {
-    let derivation = bko_apps_registry::install::FAMILY.derivations.iter().find(|it| it.value == "apps.logs.enabled");
+    let derivation = bko_apps_install::FAMILY.derivations.iter().find(|it| it.value == "apps.logs.enabled");
     let derivation = derivation.unwrap();
     assert!(derivation.is_due(true, false, &[]) && !derivation.is_due(false, false, &[]));
     for (profile, drains, want) in [("server", true, Some(json!(true))), ("server", false, None), ("apps", true, None)]

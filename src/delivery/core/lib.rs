@@ -24,5 +24,3 @@ pub mod rights;
 mod spelling;
 pub mod stores;
 pub mod tree;
-
-pub use bko_base::table;

@@ -21,7 +21,6 @@ pub(crate) mod workload;
 
 use std::collections::BTreeMap;
 
-pub use bko_workload::cron;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -2,12 +2,12 @@
 //!
 //! In: objects and the time. Out: values. IO: none.
 
+use bko_workload::cron;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::CronJob;
 
 use crate::api::{PackageDeploymentStatus, Run, RunStatus};
-use crate::manifest::cron;
 
 /// The states that Jobs have reached between two statuses, oldest first. A Job that is first seen after its end has
 /// still started.

@@ -26,10 +26,11 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube_core::Resource;
 use sha2::{Digest, Sha256};
 
+use crate::config::CacheKind;
 use crate::cached::CachedService;
 use crate::discard::state as discard_state;
 use crate::names::GROUP;
-use crate::settings::{CacheKind, Settings};
+use crate::settings::Settings;
 use crate::validate::Valid;
 use config::Base;
 use room::{Room, gib};

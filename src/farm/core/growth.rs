@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
+use bko_base::quantity::size;
 use jiff::Timestamp;
 
 use crate::api::BuildProject;
-use crate::build::room::{self, gib, size};
+use crate::build::room::{self, gib};
 use crate::cached::CachedClaim;
 use crate::config::AutoGrow;
-pub use crate::formats::percent;
+use crate::formats::percent;
 use crate::lifecycle::{self, age};
 use crate::provisioner::project::CacheRoom;
 use crate::settings::Settings;

@@ -7,8 +7,7 @@ use bko_base::arch::Arch;
 use bko_base::clock::Clock;
 
 use crate::api::SecurityProfile;
-pub use crate::config::CacheKind;
-use crate::config::{AutoGrow, CertsLayout, CertsMode, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
+use crate::config::{AutoGrow, CacheKind, CertsLayout, CertsMode, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
 use crate::defaults::ProjectDefaults;
 use crate::expiry::policy::Policy;
 use crate::scheduling::Scheduling;

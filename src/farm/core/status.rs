@@ -1,13 +1,14 @@
 //! What the reconcile reports of a daemon: phase, replicas and conditions as a
 //! pure function of what was observed.
 
+use bko_base::quantity::size;
 use bko_base::condition;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::api::{BuildProjectStatus, Phase, Ticket};
 use crate::build::config::BaseError;
-use crate::build::room::{gib, size};
+use crate::build::room::gib;
 use crate::cached::CachedPod;
 use crate::health::DaemonState;
 use crate::key::ProjectKey;

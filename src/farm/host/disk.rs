@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bko_base::quantity::size;
 use bko_farm_core::api::CacheRoom;
-use bko_farm_core::build::room::size;
 use bko_farm_core::queue;
 use bko_farm_core::status_ops::Operation;
 use jiff::Timestamp;

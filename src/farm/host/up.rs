@@ -16,8 +16,9 @@ mod steps;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use bko_base::quantity::size;
 use bko_farm_core::api::BuildProjectSpec;
-use bko_farm_core::build::room::{gib, size};
+use bko_farm_core::build::room::gib;
 use bko_runtime::descriptors;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

@@ -210,7 +210,7 @@ fn name_or_nothing(s: &str) -> Result<String, String> {
 
 /// The reference takes 1 or less for its default.
 fn factor(s: &str) -> Result<String, &'static str> {
-    let valid = bko_farm_core::growth::percent(s).is_some() || s.parse::<f64>().is_ok_and(|factor| factor <= 1.0);
+    let valid = bko_farm_core::formats::percent(s).is_some() || s.parse::<f64>().is_ok_and(|factor| factor <= 1.0);
     if valid { Ok(s.to_owned()) } else { Err("must be a number from 1.01 to 10") }
 }
 

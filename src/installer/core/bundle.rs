@@ -6,16 +6,16 @@ pub mod policy;
 
 use std::collections::{BTreeMap, HashMap};
 
+use bko_base::fault::{Fault, Faults, unless};
+use bko_base::object::Runlevel;
+use bko_base::value::{Format, Type, ValueSpec};
+use bko_base::{document, yaml};
 use indexmap::IndexMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::fault::{Fault, Faults, unless};
-use crate::object::Runlevel;
 use crate::profile::{Brings, ControllerImages};
-use crate::value::{Format, Type, ValueSpec};
-use crate::{document, yaml};
 use policy::DeclaredPolicy;
 
 /// Owner of the values that belong to no component.

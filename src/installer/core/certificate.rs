@@ -22,9 +22,9 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
+use bko_base::object::Runlevel;
 use serde::{Deserialize, Serialize};
 
-use crate::object::Runlevel;
 pub use decide::{Authority, Decision, Reason, decide_authority, decide_leaf};
 pub use declare::{CertificateError, DeclarationFault, parse};
 pub use live::{KeyState, Layout, LiveCertificate, Malformed};

@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use bko_base::object::Live;
 use serde_json::Value;
 
-use crate::object::Live;
 use crate::preflight::requirements::Observed;
 pub use crate::preflight::requirements::{NODES, SERVICES};
 use crate::profile::Values;

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
+use bko_base::object::{Live, Object, ObjectId};
 use bko_base::json::from_value;
 use k8s_openapi::api::core::v1::Service;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::manifest::Rendered;
-use crate::object::{Live, Object, ObjectId};
 
 /// The names that should lead to the Service, with commas between them. A name may begin with `*.`.
 const NAMES: &str = "bko-install/dns-names";
@@ -163,10 +163,10 @@ pub fn advice(names: &str, service: &str, port: i64, addresses: &Addresses) -> S
 
 #[cfg(test)]
 mod tests {
+use bko_base::object::Runlevel;
     use serde_json::json;
 
     use super::*;
-    use crate::object::Runlevel;
 
     fn declared(names: &str) -> Option<EntryPoint> {
         let body = json!({

@@ -4,18 +4,18 @@
 //! Out: what the family needs, finds and protects. IO: none. A family's verbs
 //! and roles touch the world, so they are in the engine's `Extension`.
 
+use bko_base::fault::{Fault, Faults, unless};
+use bko_base::value::Format;
 use serde_json::Value;
 
 use crate::bundle::Bundle;
 use crate::bundle::embedded::{self, Folder};
 use crate::derive::Derivation;
-use crate::fault::{Fault, Faults, unless};
 use crate::manifest::Rendered;
 use crate::plan::{Chart, MappedValues};
 use crate::preflight::Finding;
 use crate::preflight::requirements::{Observed, Requirements};
 use crate::profile::{Brings, ControllerImages, Values};
-use crate::value::Format;
 
 /// What the installer knows of a family. Begin with [`Family::new`] and set what applies.
 #[derive(Clone, Copy, Debug)]

@@ -28,8 +28,3 @@ pub mod manifest;
 pub mod plan;
 pub mod preflight;
 pub mod profile;
-
-pub use bko_base::{
-    VERSION, arch, clock, dns, document, emit, fault, names, network, object, printable, readiness, shell, text, value,
-    yaml,
-};

@@ -11,12 +11,12 @@ mod own;
 mod render;
 mod template;
 
+use bko_base::names::DECLARATIONS;
+use bko_base::object::{Object, Runlevel};
 use serde::{Deserialize, Serialize};
 
 use crate::bundle::policy::Policy;
 use crate::certificate::{CertificateSpec, Layout, Mode};
-use crate::names::DECLARATIONS;
-use crate::object::{Object, Runlevel};
 pub use crate::profile::STORED_PROFILE;
 pub use own::{OWN_LABEL, is_own, is_own_secret, own_components};
 pub use render::{certificates, common_labels, render, render_with_copy};

@@ -27,11 +27,11 @@ mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::object::{Object, ObjectId, Runlevel};
+use bko_base::readiness::Pin;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::object::{Object, ObjectId, Runlevel};
-use crate::readiness::Pin;
 pub use changes::{Action, Body, Change, Counts, Level, Plan};
 pub use check::{BrokenInvariant, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, holds_data, storage, tightened, violates};

@@ -20,11 +20,11 @@ mod values;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use bko_base::fault::{Fault, Faults, unless};
+use bko_base::object::Runlevel;
 use serde_json::Value;
 
 use crate::bundle::{Bundle, Declared};
-use crate::fault::{Fault, Faults, unless};
-use crate::object::Runlevel;
 pub use brought::Brings;
 pub use defaults::kept_defaults;
 use levels::Chain;

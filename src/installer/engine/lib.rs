@@ -25,6 +25,3 @@ pub mod inspect;
 pub mod install;
 mod k3s;
 mod sha256;
-
-pub use bko_runtime as runtime;
-pub use bko_runtime::{http_client as http, os, telemetry};

@@ -89,7 +89,7 @@ impl Story {
         let template = std::fs::read_to_string("manifests/apps/backup.yaml.j2")?;
         let plain: String = template.split_inclusive('\n').filter(|line| !line.starts_with('{')).collect();
         for document in plain.split("---\n") {
-            self.jobs.platform.put(&bko_core::yaml::from_str(document)?).await?;
+            self.jobs.platform.put(&bko_base::yaml::from_str(document)?).await?;
         }
         let check = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": {
             "user": "system:serviceaccount:bko-apps:bko-apps",

@@ -46,7 +46,7 @@ async fn staying(platform: &Platform) -> Result<Vec<String>> {
 async fn a_cache_outlives_its_app_and_goes_with_its_data(cluster: Arc<Cluster>) -> Result<()> {
     let project = Project::create(&cluster, "cache").await?;
     let platform = project.platform;
-    platform.put(&bko_core::yaml::from_str(&std::fs::read_to_string("manifests/crd/crd.yaml")?)?).await?;
+    platform.put(&bko_base::yaml::from_str(&std::fs::read_to_string("manifests/crd/crd.yaml")?)?).await?;
     platform.put(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "farm"}})).await?;
     let metadata = json!({"name": CONFIG_MAP, "namespace": NAMESPACE});
     let data = json!({"config.json": json!(platform.config).to_string()});

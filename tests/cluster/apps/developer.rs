@@ -33,7 +33,7 @@ impl Developer {
         let project = Project::create(cluster, name).await?;
         let (platform, group) = (project.platform, "rbac.authorization.k8s.io");
         let manifest = std::fs::read_to_string("manifests/apps-registry/rbac.yaml")?;
-        platform.put(&bko_core::yaml::from_str(manifest.rsplit("---\n").next().unwrap())?).await?;
+        platform.put(&bko_base::yaml::from_str(manifest.rsplit("---\n").next().unwrap())?).await?;
         platform.publish_config().await?;
         for namespace in [NAMESPACE, &project.namespace] {
             let binding = json!({
@@ -44,7 +44,7 @@ impl Developer {
             });
             platform.put(&binding).await?;
         }
-        let mut config: Value = bko_core::yaml::from_str(&std::fs::read_to_string(cluster.kubeconfig())?)?;
+        let mut config: Value = bko_base::yaml::from_str(&std::fs::read_to_string(cluster.kubeconfig())?)?;
         config["users"][0]["user"]["as"] = json!(name);
         let developer = Self { kubeconfig: format!("{ROOT}/{name}.kubeconfig").into(), project };
         std::fs::write(&developer.kubeconfig, config.to_string())?;

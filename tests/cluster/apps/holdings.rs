@@ -83,7 +83,7 @@ impl Story {
         let template = std::fs::read_to_string("manifests/apps/backup.yaml.j2")?;
         let plain: String = template.split_inclusive('\n').filter(|line| !line.starts_with('{')).collect();
         for document in plain.split("---\n") {
-            self.jobs.platform.put(&bko_core::yaml::from_str(document)?).await?;
+            self.jobs.platform.put(&bko_base::yaml::from_str(document)?).await?;
         }
         Ok(())
     }

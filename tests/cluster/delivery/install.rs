@@ -158,7 +158,7 @@ async fn it_is_switched_off_beside_a_farm(cluster: Arc<Cluster>) -> Result<()> {
         assert!(!site.has(kind, "", name).await?, "{kind} {name}");
     }
     let mut writes = cluster.audit().writes_by(concat!("bko-install/", env!("CARGO_PKG_VERSION")), since).await?;
-    writes.retain(|write| write.name.contains("buildkit") && write.name != bko_core::names::DECLARATIONS);
+    writes.retain(|write| write.name.contains("buildkit") && write.name != bko_base::names::DECLARATIONS);
     assert!(writes.is_empty(), "the farm was touched: {writes:?}");
     assert!(site.has("Deployment", "beside-record", "buildkit-operator-buildd").await?);
     Ok(())

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use bko_base::value::strict;
+use bko_base::yaml;
 use anyhow::{Context as _, Result, ensure};
-use bko_core::value::strict;
-use bko_core::yaml;
 use bko_delivery_core::api::{Cell, PackageDeployment, Store};
 use bko_testkit::{Cluster, Test, test};
 use kube::api::{Patch, PatchParams};

@@ -3,11 +3,11 @@
 
 use std::process::ExitCode;
 
+use bko_base::value::Format;
 use bko_base::{condition, table};
 use bko_core::bundle::embedded::Folder;
 use bko_core::family::{Controller, Family, Work};
 use bko_core::preflight::Check;
-use bko_core::value::Format;
 use bko_engine::cli::platform::{Extension, Platform, Roles, Run, Verbs};
 use bko_engine::cli::{Global, block_on, connect::connect, exit::finish, report::print, server::start};
 use bko_runtime::queue::{Key, Next, Queue};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bko_base::names::CONTROLLER_MANAGER;
+use bko_runtime::internal::{AskError, tell};
 use anyhow::{Context, ensure};
-use bko_core::names::CONTROLLER_MANAGER;
-use bko_engine::runtime::internal::{AskError, tell};
 use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::activity::QUIET;
 use bko_farm_core::api::Phase;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bko_base::value::syntax::relocated;
 use bko_core::manifest::{self, Rendered};
 use bko_core::preflight::images::all;
 use bko_core::profile::{self, Request, Values, kept_defaults};
-use bko_core::value::syntax::relocated;
 use bko_install::PLATFORM;
 use regex::Regex;
 use serde_json::{Value, json};

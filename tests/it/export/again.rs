@@ -107,7 +107,7 @@ fn in_variants_a_recipe_that_is_old_damaged_or_missing_is_not_guessed_at() {
     export(0, dir.path(), &format!("{image} --format=kustomize --profile=ha"));
     let file = dir.path().join("rc0/namespaces.yaml");
     let whole = std::fs::read_to_string(&file).unwrap();
-    let older = whole.replace(bko_core::VERSION, "0.0.1");
+    let older = whole.replace(bko_base::VERSION, "0.0.1");
     std::fs::write(&file, &older).unwrap();
     assert!(export(5, dir.path(), "").contains("of version 0.0.1, and may not work with this executable"));
     let copy = dir.path().join("copy.yaml");

@@ -238,7 +238,7 @@ fn the_limits_of_flags_and_of_profiles_are_the_same() {
     ] {
         assert_eq!(default("gateway", value).as_u64(), Some(limit as u64), "{value}");
     }
-    let connections = bko_engine::runtime::http::Bounds::API as u64;
+    let connections = bko_runtime::http::Bounds::API as u64;
     assert_eq!(default("server", "api.maxConns").as_u64(), Some(connections));
 }
 

@@ -24,7 +24,7 @@ const SPARE_DESCRIPTORS: &str = "CHILD_GATEWAY_SPARE_DESCRIPTORS";
 /// A gateway with two loops and no limits, until its standard input ends.
 #[expect(clippy::print_stdout, reason = "the parent reads the address")]
 async fn serve_as_the_child(daemon: &str) {
-    bko_engine::telemetry::start("warn", bko_engine::telemetry::LogFormat::Text, std::io::stderr);
+    bko_runtime::telemetry::start("warn", bko_runtime::telemetry::LogFormat::Text, std::io::stderr);
     let limits = Limits { unidentified: 0, ..Limits::default() };
     let farm = Farm::start(Config { loops: NonZeroU16::new(2), ..limited(limits) }).await;
     farm.list(DAEMON, &[daemon.parse().unwrap()]);
@@ -205,7 +205,7 @@ async fn a_peer_that_is_killed_at_any_moment_leaves_nothing_behind() {
 
 #[tokio::test]
 async fn routed_traffic_goes_on_beside_thousands_of_silent_sockets() {
-    bko_engine::runtime::descriptors::raise();
+    bko_runtime::descriptors::raise();
     let process = Process::start(None).await;
     let (mut client, mut stream) = process.pair().await;
     let (mut silent, count) = (Vec::new(), repetitions(8000).max(2000));

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_engine::runtime::http::Bounds;
-use bko_engine::runtime::tls::{Certificate, Files};
+use bko_runtime::http::Bounds;
+use bko_runtime::tls::{Certificate, Files};
 use bko_farm::client::api_trust;
 use bko_farm::gateway::directory::API;
 use bko_farm::gateway::source::{Relayed, SourceKey};

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::process::Command;
 
-use bko_core::arch::Arch;
+use bko_base::arch::Arch;
 use bko_registry::{Blob, Client, Credentials, Descriptor, IMAGE_INDEX, IMAGE_MANIFEST, Manifest, Reference, Settings};
 use bko_testkit::http_proxy::{Fault, HttpProxy};
 use bko_testkit::registries::{Kind, Registry};

@@ -38,7 +38,7 @@ fn two_architectures_become_one_index_with_the_digest_of_the_archive() {
     assert!(refusal(&mut trusting(&repository), 1).contains(&format!("`docker login {}`", registry.host())));
 
     let (archive, _) = image(&platforms, None);
-    let own_tag = format!("{}-{}", bko_core::VERSION, &archive.digest[7..19]);
+    let own_tag = format!("{}-{}", bko_base::VERSION, &archive.digest[7..19]);
     for (to, tag) in
         [(repository.clone(), &*own_tag), (repository.clone(), &own_tag), (format!("{repository}:v1"), "v1")]
     {

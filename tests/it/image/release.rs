@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use bko_core::VERSION;
+use bko_base::VERSION;
 use bko_engine::image::reference_in;
 use flate2::Compression;
 use flate2::write::GzEncoder;

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_runtime::tls::{Certificate, Files};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bko_engine::runtime::tls::{Certificate, Files};
 use bko_farm::route::{Metrics, Router, run};
 use bko_runtime::http::Bounds;
 use rcgen::ExtendedKeyUsagePurpose;

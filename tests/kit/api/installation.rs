@@ -100,7 +100,7 @@ pub fn settings(objects: &[Value]) -> Result<Value> {
 pub async fn account(platform: &Platform, name: &str) -> Result<String> {
     let request = format!("{}/{name}/token", path("ServiceAccount", NAMESPACE));
     let token = platform.send("POST", &request, &json!({"spec": {"expirationSeconds": 86_400}})).await?;
-    let mut kubeconfig: Value = bko_core::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
+    let mut kubeconfig: Value = bko_base::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
     kubeconfig["users"][0]["user"] = json!({"token": token["status"]["token"]});
     let file = format!("{ROOT}/{name}.kubeconfig");
     std::fs::write(&file, kubeconfig.to_string())?;

@@ -96,7 +96,7 @@ impl Platform {
         platform.send("PATCH", &format!("/api/v1/nodes/{}", fake_kubelet::NODE), &labels).await?;
         let token = format!("{}/{MANAGER}/token", path("ServiceAccount", NAMESPACE));
         let token = platform.send("POST", &token, &json!({"spec": {"expirationSeconds": 86_400}})).await?;
-        let mut kubeconfig: Value = bko_core::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
+        let mut kubeconfig: Value = bko_base::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
         kubeconfig["users"][0]["user"] = json!({"token": token["status"]["token"]});
         std::fs::write(Self::account(), kubeconfig.to_string())?;
         Self::write_config(&platform.config)?;

@@ -45,7 +45,7 @@ async fn make_a_developer(world: &World) -> Result<()> {
     let page = std::fs::read_to_string("docs/apps/install.md")?;
     let bindings: Vec<_> = page.lines().filter(|line| line.contains("create rolebinding")).collect();
     world.sh("", &bindings.join("\n").replace("app-hello", "app-other")).await?;
-    let mut config: Value = bko_core::yaml::from_str(&std::fs::read_to_string(world.node.kubeconfig())?)?;
+    let mut config: Value = bko_base::yaml::from_str(&std::fs::read_to_string(world.node.kubeconfig())?)?;
     let user = &mut config["users"][0]["user"];
     (user["as"], user["as-groups"]) = (json!("developer"), json!(["team"]));
     write("developer", config.to_string())

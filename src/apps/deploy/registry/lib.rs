@@ -28,8 +28,3 @@ pub use collect::{ImagePart, Named, keep};
 pub use node::NodeArgs;
 pub use server::RegistryArgs;
 pub use upload::streamed;
-
-/// The items of [`bko_apps_install`], under the path at which they were released.
-pub mod install {
-    pub use bko_apps_install::*;
-}

@@ -148,7 +148,7 @@ fn trigger(spec: &TransformSpec, root: &Document, is_zone: &dyn Fn(&str) -> bool
         root.warn("spec.trigger.policies", "the field has no effect without policy composite");
     }
     let Some(schedule) = &trigger.schedule else { return };
-    root.check("spec.trigger.schedule.cron", super::cron::check(&schedule.cron));
+    root.check("spec.trigger.schedule.cron", bko_workload::cron::check(&schedule.cron));
     let known = schedule.timezone.as_deref().is_none_or(is_zone);
     root.require(known, "spec.trigger.schedule.timezone", ZONE);
 }

@@ -2,11 +2,12 @@
 //!
 //! It is refused before the commit, because one bad object stops Flux for a whole cell.
 
+use bko_workload::cron;
 use bko_base::dns;
 use serde_json::{Map, Value};
 
 use crate::api::{PackageDeployment, PackageDeploymentSpec, bounds};
-use crate::manifest::{cron, workload};
+use crate::manifest::workload;
 use crate::reconcile::validate::{self, SpecFault, given};
 
 const KIND: &str = "PackageDeployment";

@@ -2,7 +2,6 @@
 //! margin of one cache. Pure.
 
 use bko_base::quantity::Quantity;
-pub use bko_base::quantity::size;
 
 use crate::cached::CachedClaim;
 
@@ -136,7 +135,7 @@ mod tests {
 
     #[test]
     fn sizes_are_for_people() {
-        assert_eq!([0, 3 << 20, 1200 << 20, 60 << 30].map(size), ["0 B", "3.0 MiB", "1.2 GiB", "60.0 GiB"]);
+        assert_eq!([0, 3 << 20, 1200 << 20, 60 << 30].map(bko_base::quantity::size), ["0 B", "3.0 MiB", "1.2 GiB", "60.0 GiB"]);
     }
 
     proptest! {

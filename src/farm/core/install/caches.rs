@@ -1,11 +1,11 @@
 //! Caches of the projects that there are: those that are nearly full, and
 //! those whose volume has less than they ask for. Pure.
 
+use bko_base::quantity::size;
 use bko_core::preflight::Finding;
 
 use super::check;
 use crate::api::BuildProject;
-use crate::build::room::size;
 use crate::key::ProjectKey;
 use crate::names::BUILDS_NAMESPACE;
 use crate::provisioner::project::CacheRoom;

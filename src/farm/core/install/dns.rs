@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-pub use bko_core::entry_point::{Addresses, advice};
+use bko_core::entry_point::Addresses;
 use bko_core::preflight::Finding;
 
 use super::check;
@@ -77,6 +77,7 @@ pub fn domain(
 
 #[cfg(test)]
 mod tests {
+    use bko_core::entry_point::advice;
     use bko_core::preflight::CheckStatus;
     use serde_json::json;
 

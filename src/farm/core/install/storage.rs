@@ -6,8 +6,9 @@ use bko_core::preflight::requirements::Observed;
 use bko_core::profile::Values;
 use serde_json::Value;
 
+use crate::config::CacheKind;
 use super::check;
-use crate::settings::{CacheKind, Settings};
+use crate::settings::Settings;
 
 /// What the installation wants of storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! What a component declares of how its objects are applied and waited for.
 
+use bko_base::object::Object;
+use bko_base::readiness::Declared;
 use serde::Deserialize;
 
-use crate::object::Object;
 use crate::plan::{FieldPolicy, Loss};
-use crate::readiness::Declared;
 
 /// What a component declares of its objects.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -8,10 +8,11 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use bko_base::dns;
+use bko_base::object::Runlevel;
+use bko_base::yaml::{self, Mapping, Value};
+
 use super::{CertificateSpec, Role, Usage};
-use crate::dns;
-use crate::object::Runlevel;
-use crate::yaml::{self, Mapping, Value};
 
 /// One fault of one declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use bko_base::object::{Object, ObjectId};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use super::CertificateSpec;
-use crate::object::{Object, ObjectId};
 
 /// Key of the certificates to trust.
 pub(super) const CA: &str = "ca.pem";

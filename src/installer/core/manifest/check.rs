@@ -1,9 +1,9 @@
 //! What an object must be before it is worth sending: faults that the API
 //! server would find late, or never.
 
+use bko_base::value::syntax::{self, ImageProblem};
 use serde_json::Value;
 
-use crate::value::syntax::{self, ImageProblem};
 
 /// Path within an object, and what is wrong there.
 pub(crate) type Finding = (Vec<String>, String);

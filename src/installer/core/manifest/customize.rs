@@ -19,10 +19,10 @@ mod target;
 #[cfg(test)]
 mod tests;
 
+use bko_base::fault::Fault;
+use bko_base::object::Object;
 use serde_json::{Map, Value};
 
-use crate::fault::Fault;
-use crate::object::Object;
 use labels::Labels;
 use patch::Patch;
 

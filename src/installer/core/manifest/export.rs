@@ -21,14 +21,15 @@ mod validation;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bko_base::object::{BOOTSTRAP, Object, Runlevel};
+use bko_base::{VERSION, emit};
 use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{Rendered, is_own_secret};
 use crate::certificate::Mode;
-use crate::object::{BOOTSTRAP, Object, Runlevel};
-use crate::{VERSION, emit, plan};
+use crate::plan;
 pub use argocd::Argo;
 pub use checksum::{Integrity, integrity};
 pub use earlier::{Dropped, Earlier, RecipeError, kept_defaults};

@@ -9,20 +9,20 @@ mod conflicts;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use bko_base::fault::Fault;
+use bko_base::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
+use bko_base::object::{Live, Object, ObjectId};
+use bko_base::value::syntax::relocated;
 use serde_json::Value;
 
 use super::template::Renderer;
 use super::{Rendered, kinds};
 use crate::bundle::policy::Policy;
-use crate::fault::Fault;
-use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
-use crate::object::{Live, Object, ObjectId};
 use crate::plan::orphan::KEEP;
 use crate::plan::{drop_placeholders, is_secret};
 use crate::profile::own::{COMPONENTS, OwnComponent, not_found};
 use crate::profile::pack::{Content, File, Manifest, Pack, documents};
 use crate::profile::{Profile, Values};
-use crate::value::syntax::relocated;
 
 /// The label of every object of an own component. Its value is the component's name.
 pub const OWN_LABEL: &str = "bko-install/own-component";

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use bko_base::VERSION;
+use bko_base::document::{self, Document};
+use bko_base::fault::{Fault, Faults, unless};
+use bko_base::names::{COMPONENT_LABEL, INSTALLATION, INSTALLER_MANAGER};
+use bko_base::object::{Object, ObjectId, Runlevel};
 use serde_json::{Map, Value};
 
 use super::kinds::{self, Kind};
 use super::template::{RenderError, Renderer, Text};
 use super::{Declarations, GeneratedSecret, Rendered, check, own};
-use crate::VERSION;
 use crate::bundle::policy::{Policy, Probe};
 use crate::bundle::{Bundle, Component};
 use crate::certificate::{self, CertificateError, CertificateSpec, Layout, Mode};
-use crate::document::{self, Document};
-use crate::fault::{Fault, Faults, unless};
-use crate::names::{COMPONENT_LABEL, INSTALLATION, INSTALLER_MANAGER};
-use crate::object::{Object, ObjectId, Runlevel};
 use crate::profile::{Profile, Source, Values};
 
 /// Renders every component of a profile.

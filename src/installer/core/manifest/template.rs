@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::fault::Fault;
+use bko_base::value::syntax;
+use bko_base::{document, emit};
 use bko_base::quantity::Quantity;
 use minijinja::value::{Serde, Value as Jinja};
 use minijinja::{Environment, Error, ErrorKind, Output, OutputSpan, OutputSpanKind, State, UndefinedBehavior};
@@ -10,10 +13,7 @@ use serde_json::Value;
 
 use super::Declarations;
 use crate::certificate::CertificateSpec;
-use crate::fault::Fault;
 use crate::profile::Values;
-use crate::value::syntax;
-use crate::{document, emit};
 
 /// Renders templates with one set of values.
 #[derive(Debug)]

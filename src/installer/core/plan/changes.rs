@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use bko_base::object::{ObjectId, Runlevel};
+use bko_base::readiness::Pin;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -16,8 +18,6 @@ use super::prune::{Deletion, PruneGuard};
 use super::release::ReleaseValues;
 use super::replace::Loss;
 use super::safe_default::SafeDefault;
-use crate::object::{ObjectId, Runlevel};
-use crate::readiness::Pin;
 
 /// What a run will change.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use bko_base::object::{Object, ObjectId};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::changes::{Action, Plan};
-use crate::object::{Object, ObjectId};
 
 /// A broken invariant of a plan.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn ours_accepts_what_the_reference_has_made_and_says_what_it_does_not() {
         let live: Value = serde_json::from_str(REFERENCE).unwrap();
-        let wanted: Value = crate::yaml::from_str(include_str!("../../../../manifests/crd/crd.yaml")).unwrap();
+        let wanted: Value = bko_base::yaml::from_str(include_str!("../../../../manifests/crd/crd.yaml")).unwrap();
         let found = tightened(&live, &wanted);
         let texts: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert!(!texts.iter().any(|text| text.contains("no longer a field")), "{texts:#?}");

@@ -1,9 +1,9 @@
 //! Two values of one field as a message shows them: only what differs, and no
 //! more of it than a line holds.
 
+use bko_base::printable::clip;
 use serde_json::{Map, Value};
 
-use crate::printable::clip;
 
 /// The most characters shown of a value.
 const LONGEST: usize = 80;

@@ -1,10 +1,10 @@
 //! What differs between an object as it is and as it would become.
 
+use bko_base::names::INSTALLER_MANAGER;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::fields;
-use crate::names::INSTALLER_MANAGER;
 
 /// Stands for Secret data in everything printed.
 pub const MASK: &str = "<secret>";

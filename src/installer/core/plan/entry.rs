@@ -1,8 +1,8 @@
 //! One entry of the inventory. Plans and records both hold it. No IO.
 
+use bko_base::object::{ObjectId, Runlevel};
 use serde::{Deserialize, Serialize};
 
-use crate::object::{ObjectId, Runlevel};
 
 /// One object that the installation owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

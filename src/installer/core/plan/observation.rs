@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::object::ObjectId;
+use bko_base::readiness::Pin;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::replace::Loss;
-use crate::object::ObjectId;
-use crate::readiness::Pin;
 
 /// What the API server showed for one desired object.
 #[derive(Clone, PartialEq)]

@@ -1,8 +1,8 @@
 //! The order of kinds within a level.
 
+use bko_base::object::ObjectId;
 use serde::Serialize;
 
-use crate::object::ObjectId;
 
 /// The ConfigMap that lists the parts of the cluster's copy of the profile. Their names begin with this one.
 pub const STORED_PROFILE_MAP: &str = "bko-install-profile";

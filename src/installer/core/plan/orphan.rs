@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
+use bko_base::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
+use bko_base::object::{BOOTSTRAP, Live, ObjectId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
 use super::entry::InventoryEntry;
 use super::ownership::{is_ours, tracker};
 use super::prune::{Orphan, PruneGuard};
-use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
-use crate::object::{BOOTSTRAP, Live, ObjectId};
 
 /// The annotation that keeps an object.
 pub const KEEP: &str = "bko-install/keep";
@@ -176,8 +176,9 @@ fn is_our_state(kind: &ObjectId, metadata: &ObjectMeta, our_managers: &[&str]) -
 
 #[cfg(test)]
 mod tests {
+use bko_base::object::Runlevel;
+
     use super::*;
-    use crate::object::Runlevel;
 
     fn entry(group: &str, kind: &str) -> InventoryEntry {
         let id = ObjectId::new(group, "v1", kind, None, "a");

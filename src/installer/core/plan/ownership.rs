@@ -12,14 +12,14 @@
 
 use std::sync::Arc;
 
+use bko_base::names::{BACKUP_MANAGER, INSTALLATION, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
+use bko_base::object::{Live, ObjectId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::diff_excerpt::{alone, excerpts};
 use super::difference::{MASK, is_secret};
 use super::fields;
-use crate::names::{BACKUP_MANAGER, INSTALLATION, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
-use crate::object::{Live, ObjectId};
 
 /// What becomes of a field that another manager owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

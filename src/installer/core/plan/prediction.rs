@@ -2,6 +2,7 @@
 //!
 //! In: [`Observed`]. Out: [`Step`], the verdict or the dry run that it still needs. No IO.
 
+use bko_base::object::Object;
 use serde_json::Value;
 
 use super::observation::{ApplyOptions, Observation};
@@ -10,7 +11,6 @@ use super::ownership::{
 };
 use super::replace::{Cause, Loss, immutable, loss};
 use super::unchanged::is_noop_apply;
-use crate::object::Object;
 
 /// What is known of a live object so far.
 pub struct Observed<'a> {
@@ -216,10 +216,10 @@ fn recreated(observed: &Observed<'_>, why: &str) -> Step {
 
 #[cfg(test)]
 mod tests {
+use bko_base::object::{ObjectId, Runlevel};
     use serde_json::json;
 
     use super::*;
-    use crate::object::{ObjectId, Runlevel};
 
     const PLAIN: Consent = Consent { adopt: false, force: false, look: false, prune: false };
     const ADOPT: Consent = Consent { adopt: true, ..PLAIN };
@@ -261,7 +261,7 @@ mod tests {
     fn a_look_needs_no_dry_run_of_an_object_that_is_as_installed() {
         let object = Object { body: json!({"data": {"a": "1"}}).into(), ..object("ConfigMap") };
         let fields = json!({"f:data": {"f:a": {}}});
-        let ours = json!({"manager": crate::names::INSTALLER_MANAGER, "operation": "Apply", "fieldsV1": fields});
+        let ours = json!({"manager": bko_base::names::INSTALLER_MANAGER, "operation": "Apply", "fieldsV1": fields});
         let step = |value: &str| {
             let live = json!({"metadata": {"managedFields": [ours]}, "data": {"a": value, "measured": "7"}});
             decide(&Observed::new(&object, &live, LOOK, Loss::None))

@@ -45,7 +45,7 @@ impl fmt::Display for Plan {
                 writeln!(f, "{heading}")?;
             }
             for (name, value) in values {
-                let text = crate::emit::to_flow(value);
+                let text = bko_base::emit::to_flow(value);
                 let more = if text.chars().count() > WIDTH_OF_VALUE { " …" } else { "" };
                 writeln!(f, "  {name}: {text:.WIDTH_OF_VALUE$}{more}")?;
             }

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use bko_base::object::{ObjectId, Runlevel};
 use serde::Serialize;
 
 use super::entry::InventoryEntry;
 use super::order::Wave;
-use crate::object::{ObjectId, Runlevel};
 
 /// What became of an object that is recorded and no longer wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::VERSION;
+use bko_base::object::{Object, ObjectId};
 use jiff::Timestamp;
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -9,8 +11,6 @@ use serde_json::Value;
 
 use super::changes::{Action, Change, Counts, Plan};
 use super::entry::InventoryEntry;
-use crate::VERSION;
-use crate::object::{Object, ObjectId};
 
 /// Version of the record's format that this executable writes.
 pub const FORMAT: u32 = 2;

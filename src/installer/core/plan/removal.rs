@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use bko_base::object::{Live, ObjectId};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::entry::InventoryEntry;
 use super::orphan::{Custody, KEEP, custody};
 use super::prune::{Deletion, sort_in_reverse};
-use crate::object::{Live, ObjectId};
 
 /// How many objects of a namespace a message names.
 const SHOWN: usize = 3;
@@ -189,11 +189,11 @@ fn holds<'a>(namespace: &str, staying: impl Iterator<Item = &'a ObjectId>) -> Op
 
 #[cfg(test)]
 mod tests {
+use bko_base::names::INSTALLER_MANAGER;
+use bko_base::object::Runlevel;
     use serde_json::json;
 
     use super::*;
-    use crate::names::INSTALLER_MANAGER;
-    use crate::object::Runlevel;
 
     const OPTIONS: Options<'_> = Options { namespace: "home", data_title: "data" };
 

@@ -2,10 +2,10 @@
 //!
 //! Only where the API server itself says that a field is immutable, and only if no data is lost.
 
+use bko_base::object::ObjectId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::object::ObjectId;
 
 /// What is lost while an object is made anew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

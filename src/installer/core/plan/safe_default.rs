@@ -19,7 +19,7 @@ pub struct SafeDefault {
 
 impl fmt::Display for SafeDefault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = self.value.as_ref().map(|value| format!("={}", crate::emit::to_flow(value))).unwrap_or_default();
+        let value = self.value.as_ref().map(|value| format!("={}", bko_base::emit::to_flow(value))).unwrap_or_default();
         write!(f, "{}{value}: {}", self.name, self.effect)
     }
 }

@@ -6,10 +6,10 @@
 //! sees each field: as a whole, or by its parts. Any doubt counts as a change, and the API server
 //! is asked.
 
+use bko_base::names::INSTALLER_MANAGER;
 use serde_json::{Map, Value};
 
 use super::fields::Key;
-use crate::names::INSTALLER_MANAGER;
 
 /// Maps that the API replaces as a whole. Any other map that we own as a whole was empty when we
 /// applied it.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use bko_base::object::Live;
 use serde_json::Value;
 
 use super::{Check, Finding};
 use crate::distribution::has_service_lb;
 use crate::family::Family;
 use crate::manifest::Rendered;
-use crate::object::Live;
 
 /// Native sidecars are on by default from here on.
 const OLDEST: u32 = 29;
@@ -138,10 +138,10 @@ fn pressure(node: &Value) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
+use bko_base::object::{Object, ObjectId, Runlevel};
     use serde_json::json;
 
     use super::*;
-    use crate::object::{Object, ObjectId, Runlevel};
     use crate::preflight::CheckStatus;
 
     fn object(kind: &str, body: Value) -> Rendered {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::object::Live;
 use bko_base::json::from_value;
 use bko_base::quantity::Quantity;
 use k8s_openapi::api::core::v1::{NamespaceCondition, NamespaceStatus};
@@ -9,7 +10,6 @@ use serde_json::Value;
 
 use super::{Check, Finding};
 use crate::manifest::Rendered;
-use crate::object::Live;
 
 /// Label of the level that a namespace enforces.
 pub const ENFORCE: &str = "pod-security.kubernetes.io/enforce";

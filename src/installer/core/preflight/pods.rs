@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use bko_base::object::ObjectId;
 use serde_json::{Value, json};
 
 use super::access::STAND_IN;
 use super::admission::Mutation;
 use super::{Check, CheckStatus, Finding};
 use crate::manifest::Rendered;
-use crate::object::ObjectId;
 
 /// A pod to create by dry run.
 #[derive(Clone, Debug)]

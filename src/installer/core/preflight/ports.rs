@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::object::{Object, Live};
 use bko_base::json::from_value;
-use bko_base::object::Live;
 use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::{ContainerPort, Pod, Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -16,7 +16,6 @@ use super::requirements::{Listed, NODES, Observed, SERVICES};
 use super::{Check, Finding};
 use crate::distribution::{Distribution, has_service_lb};
 use crate::manifest::Rendered;
-use crate::object::Object;
 
 /// The list of all pods.
 pub const PODS: &str = "/api/v1/pods";

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::emit::to_yaml;
+use bko_base::names::INSTALLER_MANAGER;
 use serde_json::{Value, json};
 
 use super::access::{EVERYTHING, Needs, Permission};
-use crate::emit::to_yaml;
-use crate::names::INSTALLER_MANAGER;
 
 /// The service account that will run the installer.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,13 +3,13 @@
 //! Pure. Types, required and unknown fields, enumerations, bounds and lengths;
 //! patterns and CEL rules are left to the API server.
 
+use bko_base::document::kind_of;
+use bko_base::object::Object;
+use bko_base::value::did_you_mean;
 use serde_json::{Map, Value};
 
 use super::{Check, Finding};
-use crate::document::kind_of;
 use crate::manifest::Rendered;
-use crate::object::Object;
-use crate::value::did_you_mean;
 
 /// Findings about every custom resource whose definition is in the bundle. Nothing when there is
 /// none.

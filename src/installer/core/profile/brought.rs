@@ -2,11 +2,11 @@
 //!
 //! It comes after all layers and is not recorded, so it fits whatever lists the user gives, and goes with the family.
 
+use bko_base::fault::Fault;
 use serde_json::Value;
 
 use super::values::{Source, Values};
 use crate::bundle::Bundle;
-use crate::fault::Fault;
 
 /// The values that a family needs otherwise than they are, by name. A list has all its items.
 pub type Brings = fn(&Values) -> Vec<(&'static str, Value)>;

@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::document::{Document, kind_of, parse_mapping};
+use bko_base::fault::Fault;
+use bko_base::object::Runlevel;
+use bko_base::value::suggest::did_you_mean;
 use serde_json::{Map, Value, json};
 
 use super::ProfileSource;
@@ -9,11 +13,7 @@ use super::own::COMPONENTS;
 use super::pack::{Pack, Part};
 use super::values::{Layers, Source};
 use crate::bundle::Bundle;
-use crate::document::{Document, kind_of, parse_mapping};
-use crate::fault::Fault;
 use crate::manifest::customize;
-use crate::object::Runlevel;
-use crate::value::suggest::did_you_mean;
 
 /// Profiles and their bases, each once and after its bases. Those of the bundle come before files.
 pub(super) struct Chain {

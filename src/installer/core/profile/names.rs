@@ -1,8 +1,9 @@
 //! What a name that somebody gives stands for: a value, a group, a part of a value, or something retired. Pure.
 
+use bko_base::fault::Fault;
+use bko_base::value::{Type, did_you_mean};
+
 use super::values::Layers;
-use crate::fault::Fault;
-use crate::value::{Type, did_you_mean};
 
 impl Layers<'_> {
     pub(super) fn is_known(&self, name: &str) -> bool {

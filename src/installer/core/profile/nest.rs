@@ -1,9 +1,9 @@
 //! A path below a value: `a.b[0].c`. Pure.
 
+use bko_base::document::describe;
+use bko_base::yaml::MAX_DEPTH;
 use serde_json::{Map, Value};
 
-use crate::document::describe;
-use crate::yaml::MAX_DEPTH;
 
 /// A list is filled up to an index, so a slip must not ask for all memory.
 const MAX_INDEX: usize = 9999;

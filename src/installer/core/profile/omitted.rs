@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::fault::Fault;
+use bko_base::object::Runlevel;
 use serde_json::Value;
 
 use super::ProfileSource;
 use super::levels::Chain;
 use super::values::Values;
 use crate::bundle::{Bundle, Component};
-use crate::fault::Fault;
-use crate::object::Runlevel;
 
 type Runlevels = BTreeMap<Runlevel, Vec<String>>;
 

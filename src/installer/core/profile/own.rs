@@ -1,19 +1,19 @@
 //! What profile files add to the bundle: components of the user's own, patches and labels. Pure.
 
+use bko_base::document::{Document, kind_of};
+use bko_base::fault::Fault;
+use bko_base::names::dns_label;
+use bko_base::object::Runlevel;
+use bko_base::readiness::{self, Declared};
+use bko_base::value::ValueSpec;
 use bko_base::json;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::pack::{Content, File, Pack};
 use crate::bundle::policy::DeclaredPolicy;
-use crate::document::{Document, kind_of};
-use crate::fault::Fault;
 use crate::manifest::customize::Customizations;
-use crate::names::dns_label;
-use crate::object::Runlevel;
 use crate::plan::{FieldPolicy, Loss};
-use crate::readiness::{self, Declared};
-use crate::value::ValueSpec;
 
 /// The profile's key for own components, and the group of their values.
 pub(crate) const COMPONENTS: &str = "components";

@@ -9,15 +9,14 @@ mod spelling;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use bko_base::json;
+use bko_base::document::parse_mapping;
+use bko_base::fault::{Fault, Faults, unless};
+use bko_base::{yaml, json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::document::parse_mapping;
-use crate::fault::{Fault, Faults, unless};
 use crate::manifest::customize;
 use crate::plan::{MASK, is_secret};
-use crate::yaml;
 pub use documents::Manifest;
 
 /// Version of the format that this executable writes.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::fault::Fault;
 use serde_json::Value;
 
 use super::nest::{nest, nested};
 use super::set_syntax::unescape;
 use super::values::{Kept, Layers, Source};
-use crate::fault::Fault;
 
 impl Layers<'_> {
     pub(super) fn recorded(&mut self, overrides: &BTreeMap<String, Value>) {

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::document::parse_value;
+use bko_base::fault::Fault;
+use bko_base::value::{Type, ValueSpec};
 use serde_json::Value;
 
 use super::nest::nest;
 use super::set_syntax::{assignments, braced, items, names_within, unescape, unterminated};
 use super::values::{Kept, Layers, Source};
-use crate::document::parse_value;
-use crate::fault::Fault;
-use crate::value::{Type, ValueSpec};
 
 /// Lists and maps that are given in parts, by name. Only the whole can be judged: a toleration's operator may come
 /// before its key.

@@ -6,15 +6,15 @@ mod mirror;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use bko_base::document::{Document, kind_of, parse_mapping};
+use bko_base::fault::Fault;
+use bko_base::value::ValueSpec;
 use indexmap::IndexMap;
 use serde_json::{Map, Value};
 
 use super::{ARCHITECTURE, ARCHITECTURES, IMAGE};
 use crate::bundle::{Bundle, Declared};
-use crate::document::{Document, kind_of, parse_mapping};
-use crate::fault::Fault;
 use crate::plan::SafeDefault;
-use crate::value::ValueSpec;
 
 /// The images that a family's controllers and commands can use with these values. Each comes with a few words on what
 /// uses it.

@@ -1,10 +1,10 @@
 //! How the long-running commands log.
 
+use bko_runtime::telemetry::{self, LogFormat};
 use clap::Args;
 use tracing_subscriber::fmt::MakeWriter;
 
 use super::Global;
-use crate::telemetry::{self, LogFormat};
 
 /// Flags of logging.
 #[derive(Clone, Debug, Args)]

@@ -1,11 +1,11 @@
 //! `bko-install images`.
 
+use bko_base::value::syntax::relocated;
 use bko_core::bundle::Bundle;
 use bko_core::family;
 use bko_core::manifest::Rendered;
 use bko_core::preflight::images::{self, Image};
 use bko_core::profile::{IMAGE, Source, Values};
-use bko_core::value::syntax::relocated;
 use clap::{Args, Subcommand};
 
 use crate::cli::bundle::{BundleArgs, Recorded};

@@ -125,7 +125,7 @@ async fn an_outage_holds_up_nothing_else(shop: &Project, pod: &ScriptedPod, stor
 async fn install_report(platform: &Platform) -> Result<()> {
     let manifest = std::fs::read_to_string("manifests/apps-logs/report.yaml")?.replace(FORWARDER, ACCOUNT);
     for document in manifest.split("\n---\n") {
-        platform.put(&bko_core::yaml::from_str::<Value>(document)?).await?;
+        platform.put(&bko_base::yaml::from_str::<Value>(document)?).await?;
     }
     Ok(())
 }
@@ -174,7 +174,7 @@ async fn account(platform: &Platform) -> Result<String> {
     platform.put(&binding).await?;
     let token = format!("{}/{ACCOUNT}/token", path("ServiceAccount", NAMESPACE));
     let token = platform.send("POST", &token, &json!({"spec": {"expirationSeconds": 86_400}})).await?;
-    let mut kubeconfig: Value = bko_core::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
+    let mut kubeconfig: Value = bko_base::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
     kubeconfig["users"][0]["user"] = json!({"token": token["status"]["token"]});
     let file = format!("{ROOT}/{ACCOUNT}.kubeconfig");
     std::fs::write(&file, kubeconfig.to_string())?;

@@ -35,11 +35,11 @@ impl World {
     async fn start(cluster: &Cluster) -> Result<Self> {
         let platform = Platform::shared(cluster).await?;
         for document in std::fs::read_to_string("manifests/apps-drains/rbac.yaml")?.split("\n---\n") {
-            platform.put(&bko_core::yaml::from_str::<Value>(document)?).await?;
+            platform.put(&bko_base::yaml::from_str::<Value>(document)?).await?;
         }
         let token = format!("{}/{FORWARDER}/token", path("ServiceAccount", NAMESPACE));
         let token = platform.send("POST", &token, &json!({"spec": {"expirationSeconds": 86_400}})).await?;
-        let mut kubeconfig: Value = bko_core::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
+        let mut kubeconfig: Value = bko_base::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
         kubeconfig["users"][0]["user"] = json!({"token": token["status"]["token"]});
         std::fs::write(format!("{ROOT}/drains.kubeconfig"), kubeconfig.to_string())?;
         let mut command = Command::new(executable()?);

@@ -5,9 +5,9 @@ mod moves;
 
 use std::path::PathBuf;
 
+use bko_base::object::{ObjectId, Runlevel};
 use anyhow::ensure;
 use bko_core::manifest;
-use bko_core::object::{ObjectId, Runlevel};
 use bko_core::profile::{self, Request};
 use bko_engine::cli::platform::Platform;
 use bko_testkit::await_condition;

@@ -35,7 +35,7 @@ pub(super) async fn the_console_sees_what_was_installed(farm: &Farm) -> anyhow::
 async fn inspection(farm: &Farm) -> anyhow::Result<Value> {
     let (accounts, request) = (Api::<ServiceAccount>::namespaced(farm.client(), CONSOLE), json!({"spec": {}}));
     let token: Value = accounts.create_subresource("token", "console", &PostParams::default(), &request).await?;
-    let mut kubeconfig: Value = bko_core::yaml::from_str(&std::fs::read_to_string(farm.cluster.kubeconfig())?)?;
+    let mut kubeconfig: Value = bko_base::yaml::from_str(&std::fs::read_to_string(farm.cluster.kubeconfig())?)?;
     kubeconfig["users"][0]["user"] = json!({"token": token["status"]["token"]});
     let settings = json!({"parts": {"installation": {"namespace": farm.names.operator}}});
 

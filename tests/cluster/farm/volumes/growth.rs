@@ -93,7 +93,7 @@ async fn a_class_that_cannot_grow_is_told_and_asked_once(cluster: &Cluster, rig:
     rig.says("pfixed", RESIZING, "ResizeRefused", "must support resize").await?;
     rig.says("pfixed", "Degraded", "VolumeNotGrown", "70.0 GiB").await?;
     rig.event("ResizeRefused", "allowVolumeExpansion").await?;
-    let mut writes = cluster.audit().writes_by(bko_core::names::CONTROLLER_MANAGER, since).await?;
+    let mut writes = cluster.audit().writes_by(bko_base::names::CONTROLLER_MANAGER, since).await?;
     writes.retain(|write| write.name == claim_name("pfixed") && write.status == 403);
     ensure!(writes.len() == 1, "{writes:?}");
     Ok(())

@@ -1,6 +1,6 @@
 //! What lint accepts, and what it says of the rest.
 
-use bko_delivery_core::manifest::cron;
+use bko_workload::cron;
 
 use super::{pkg, shell};
 use bko_testkit::desk::{HEAD, Source};
@@ -136,7 +136,7 @@ fn another_validator_understands_the_schema() {
             bko_testkit::repository().join(format!("tests/fuzz/corpus/package/manifest-{kind}")),
         )
         .unwrap();
-        source.write(&format!("json/{kind}"), bko_core::document::parse_value(&text).unwrap().to_string());
+        source.write(&format!("json/{kind}"), bko_base::document::parse_value(&text).unwrap().to_string());
     }
     let script = "cd json; bko-install pkg lint --schema >schema; sed s/emitter/emiter/ transform >typo
         /usr/bin/python3 -m jsonschema -i transform -i dataset -i connector -i store schema

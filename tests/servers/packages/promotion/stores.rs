@@ -1,6 +1,6 @@
 //! What an export makes of the files in `stores/`.
 
-use bko_core::yaml;
+use bko_base::yaml;
 use serde_json::{Value, json};
 
 use super::tree::Tree;

@@ -1,9 +1,9 @@
 //! Strict reading of the fields of a profile's entry. A field that is null counts as absent.
 
+use bko_base::document::kind_of;
+use bko_base::value::{Format, Rule, did_you_mean};
 use serde_json::{Map, Value};
 
-use crate::document::kind_of;
-use crate::value::{Format, Rule, did_you_mean};
 
 /// The value as a mapping that has only known keys.
 pub(super) fn mapping<'a>(value: &'a Value, known: &[&str]) -> Result<&'a Map<String, Value>, String> {

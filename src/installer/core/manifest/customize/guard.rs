@@ -1,13 +1,13 @@
 //! What no patch may do: change what the installer finds its objects by, touch a Secret's data, or
 //! leave a mistake that an export would pass on, since an export meets no API server.
 
+use bko_base::object::{Object, ObjectId};
+use bko_base::value::did_you_mean;
+use bko_base::yaml::MAX_DEPTH;
 use serde_json::{Map, Value};
 
 use super::{fields, schema};
 use crate::manifest::common_labels;
-use crate::object::{Object, ObjectId};
-use crate::value::did_you_mean;
-use crate::yaml::MAX_DEPTH;
 
 /// The prefix of the installer's own labels and annotations.
 const OWN_PREFIX: &str = "bko-install/";

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bko_base::object::{Object, ObjectId};
 use serde_json::{Map, Value};
 
 use super::{fields, guard, schema};
-use crate::object::{Object, ObjectId};
 
 /// Most labels of one entry.
 const MAX_LABELS: usize = 64;

@@ -1,10 +1,10 @@
 //! Strategic merge of a patch into an object, with the order of list items that Kustomize gives.
 
+use bko_base::document::kind_of;
+use bko_base::object::ObjectId;
 use serde_json::{Map, Value};
 
 use super::schema::{self, MergeKey};
-use crate::document::kind_of;
-use crate::object::ObjectId;
 
 /// The key of a directive within a patch.
 pub(super) const DIRECTIVE: &str = "$patch";

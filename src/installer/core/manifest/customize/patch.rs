@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use bko_base::document::{self, kind_of};
+use bko_base::object::{Object, ObjectId};
 use json_patch::PatchOperation;
 use serde_json::{Map, Value};
 
 use super::target::Target;
 use super::{fields, guard, merge, operations};
-use crate::document::{self, kind_of};
-use crate::object::{Object, ObjectId};
 
 /// Most bytes of the text of one entry.
 const MAX_PATCH_BYTES: usize = 1 << 20;

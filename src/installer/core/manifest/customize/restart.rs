@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
+use bko_base::object::Object;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::labels::metadata_mut;
-use crate::object::Object;
 
 pub(super) const CHECKSUM: &str = "bko-install/patched-config-checksum";
 

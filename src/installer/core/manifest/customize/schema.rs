@@ -2,7 +2,8 @@
 //!
 //! The merge keys are those that Kustomize knows, so that a patch means the same in both programs.
 
-use crate::object::ObjectId;
+use bko_base::object::ObjectId;
+
 
 const BUILT_IN_GROUPS: [&str; 17] = [
     "",

@@ -1,11 +1,11 @@
 //! Which objects a patch applies to, and the nearest objects when there is none.
 
+use bko_base::object::{Object, ObjectId};
 use regex::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use super::fields;
 use super::selector::Selector;
-use crate::object::{Object, ObjectId};
 
 const KEYS: [&str; 7] = ["group", "version", "kind", "name", "namespace", "labelSelector", "annotationSelector"];
 

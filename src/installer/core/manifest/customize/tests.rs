@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
+use bko_base::document;
+use bko_base::object::{ObjectId, Runlevel};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::document;
-use crate::object::{ObjectId, Runlevel};
 
 const OBJECTS: &str = r#"
 apiVersion: apps/v1

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::names::INSTALLATION;
+use bko_base::object::{Live, Object, Runlevel};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::{File, Group, Manifest, Metadata, below, document, documents, levels};
-use crate::names::INSTALLATION;
-use crate::object::{Live, Object, Runlevel};
 
 /// Folder of the levels' applications.
 pub(super) const FOLDER: &str = "apps";

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::object::Object;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::bundle::policy::Policy;
 use crate::manifest::is_own;
-use crate::object::Object;
 
 /// One entry of a Kustomization's `healthCheckExprs`.
 #[derive(PartialEq, Eq, Serialize)]

@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::names::COMPONENT_LABEL;
+use bko_base::object::{BOOTSTRAP, Live, Object, ObjectId};
+use bko_base::document;
 use serde_json::Value;
 
 use super::{Recipe, immutable};
 use crate::bundle::Bundle;
 use crate::manifest::STORED_PROFILE;
-use crate::names::COMPONENT_LABEL;
-use crate::object::{BOOTSTRAP, Live, Object, ObjectId};
 use crate::plan::PruneGuard;
-use crate::{document, profile};
+use crate::profile;
 
 /// Components whose objects are named by their content, so that they come and go with ordinary changes.
 const RENAMED: [&str; 2] = [BOOTSTRAP.1, STORED_PROFILE];

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use bko_base::dns;
+use bko_base::names::INSTALLATION;
+use bko_base::object::{Live, Object, Runlevel};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::{File, Group, Manifest, Metadata, below, conditions, document, documents, keep, kustomize, levels};
 use crate::bundle::policy::Policy;
-use crate::dns;
 use crate::manifest::STORED_PROFILE;
-use crate::names::INSTALLATION;
-use crate::object::{Live, Object, Runlevel};
 
 /// Folder of Flux's own objects.
 pub(super) const FOLDER: &str = "flux";

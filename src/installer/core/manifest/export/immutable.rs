@@ -2,10 +2,10 @@
 //!
 //! A plan learns them from dry runs. An export without a cluster has only this table of Kubernetes' own kinds.
 
+use bko_base::object::{Object, ObjectId};
 use bko_base::quantity::Quantity;
 use serde_json::Value;
 
-use crate::object::{Object, ObjectId};
 use crate::plan::loss;
 
 const CLAIM_FIELDS: &[&str] =
@@ -87,10 +87,10 @@ fn at(body: &Value, field: &str) -> Value {
 mod tests {
     use std::sync::Arc;
 
+use bko_base::object::Runlevel;
     use serde_json::json;
 
     use super::*;
-    use crate::object::Runlevel;
 
     fn is_immutable(group: &str, kind: &str, old: Value, new: Value) -> bool {
         let object = Object {

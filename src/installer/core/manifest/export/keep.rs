@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
+use bko_base::object::{Live, Object};
 use serde_json::Value;
 
-use crate::object::{Live, Object};
 
 const FLUX: &str = "kustomize.toolkit.fluxcd.io/prune";
 pub(super) const FLUX_APPLY: &str = "kustomize.toolkit.fluxcd.io/ssa";

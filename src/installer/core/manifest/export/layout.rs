@@ -1,12 +1,12 @@
 //! Reads the format of an earlier export, and the options of that format, back from its files.
 
+use bko_base::document;
+use bko_base::object::{Live, Runlevel};
 use serde_json::Value;
 
 use super::argocd::{self, Argo};
 use super::flux::{self, Flux};
 use super::{Format, kustomize};
-use crate::document;
-use crate::object::{Live, Runlevel};
 
 /// The format of an export, whose files `earlier` reads. An empty folder counts as plain.
 ///

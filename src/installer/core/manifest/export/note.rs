@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
+use bko_base::VERSION;
+use bko_base::object::BOOTSTRAP;
+
 use super::{Format, Group, HEADER, argocd, below, flux, levels, made_in_cluster, plain, yours_to_make};
-use crate::VERSION;
 use crate::manifest::Rendered;
-use crate::object::BOOTSTRAP;
 
 pub(super) fn note(rendered: &Rendered, groups: &[Group<'_>], format: &Format, not_derived: &[&str]) -> String {
     let mut note = format!("<!-- {HEADER}, version {} -->\n# Profile {}\n", VERSION, rendered.profile);

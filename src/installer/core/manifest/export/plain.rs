@@ -1,9 +1,9 @@
 //! One file per component, named so that their order is the order of applying.
 
+use bko_base::object::{BOOTSTRAP, Object};
 use serde_json::Value;
 
 use super::{File, Group, documents};
-use crate::object::{BOOTSTRAP, Object};
 
 /// How long an ended first step stays, in seconds: a day.
 const SHOWN: u32 = 86_400;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
+use bko_base::VERSION;
+use bko_base::object::{BOOTSTRAP, Live, Object, ObjectId};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::VERSION;
 use crate::manifest::{Rendered, common_labels};
-use crate::object::{BOOTSTRAP, Live, Object, ObjectId};
 use crate::plan::{FORMAT, Progress, Record, Run, Settings};
 
 /// The profile and values of an export.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::names::BACKUP_MANAGER;
+use bko_base::object::{Object, ObjectId};
 use serde_json::{Value, json};
 
 use crate::manifest::Rendered;
-use crate::names::BACKUP_MANAGER;
-use crate::object::{Object, ObjectId};
 use crate::plan::is_secret;
 
 const RBAC: &str = "rbac.authorization.k8s.io";

@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 
-use crate::fault::Fault;
+use bko_base::fault::Fault;
+use bko_base::names::INSTALLER_MANAGER;
+use bko_base::object::{Object, ObjectId};
+
 use crate::manifest::export::Recipe;
 use crate::manifest::{Rendered, kinds};
-use crate::names::INSTALLER_MANAGER;
-use crate::object::{Object, ObjectId};
 use crate::plan::STORED_PROFILE_MAP;
 
 /// A fault at the file and line of an object.

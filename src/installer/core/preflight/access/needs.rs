@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::names::{IMAGE_TRIAL, INSTALLER_MANAGER};
+use bko_base::object::ObjectId;
 use serde_json::Value;
 
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
 use crate::entry_point::EntryPoint;
 use crate::manifest::{Declarations, Rendered, is_own};
-use crate::names::{IMAGE_TRIAL, INSTALLER_MANAGER};
-use crate::object::ObjectId;
 use crate::plan::Plan;
 use crate::preflight::requirements::Requirements;
 use crate::preflight::{ports, secrets};

@@ -2,15 +2,15 @@
 //!
 //! No message quotes a value, because the file may hold a Secret.
 
+use bko_base::document::{self, Document, kind_of};
+use bko_base::fault::Fault;
+use bko_base::object::{Live, ObjectId};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::spelling;
-use crate::document::{self, Document, kind_of};
-use crate::fault::Fault;
-use crate::object::{Live, ObjectId};
 use crate::plan::is_secret;
 
 /// Largest object as JSON, in bytes: etcd stores no larger one by default.

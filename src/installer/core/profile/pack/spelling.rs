@@ -1,8 +1,9 @@
 //! Finds misspelt kinds. An export meets no API server, and a Secret that is not recognised would have its data
 //! stored and exported. Pure.
 
-use crate::object::ObjectId;
-use crate::value::did_you_mean;
+use bko_base::object::ObjectId;
+use bko_base::value::did_you_mean;
+
 
 /// The API groups without a dot, and their kinds. No CRD can add to them.
 #[rustfmt::skip]

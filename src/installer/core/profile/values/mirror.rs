@@ -1,12 +1,12 @@
 //! Moves the images in the values to `images.registry`. Pure.
 
+use bko_base::fault::Fault;
+use bko_base::value::Type;
+use bko_base::value::syntax::relocated;
 use serde_json::{Map, Value};
 
 use super::{Layers, Source};
-use crate::fault::Fault;
 use crate::profile::REGISTRY;
-use crate::value::Type;
-use crate::value::syntax::relocated;
 
 /// The switch for maps of images. Version 0.2.0 did not move them, so a mirror of that time may lack them.
 const MIRROR_MAPS: &str = "images.mirrorAddons";

@@ -234,11 +234,6 @@ impl Place {
     }
 
     /// A warning, if a deletion has shown that the bucket keeps versions, and no rule is known that lets them expire.
-    pub async fn hoards(&self) -> Option<String> {
-        self.versions_warning().await.map(|warning| warning.to_string())
-    }
-
-    /// The warning about a bucket that keeps deleted versions for ever, with its hint as a field.
     pub async fn versions_warning(&self) -> Option<Warning> {
         match &self.0 {
             Kind::Folder(..) => None,

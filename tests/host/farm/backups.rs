@@ -118,7 +118,7 @@ pub(crate) async fn a_bucket_with_versions_is_named_until_they_expire(machine: A
         upload.finish(Value::Null).await?;
         place.prune(&Keep::NEWEST, Timestamp::now()).await?;
         ensure!(place.backups().await?.iter().map(|backup| backup.name.as_str()).eq([name]));
-        anyhow::Ok(place.hoards().await)
+        anyhow::Ok(place.versions_warning().await.map(|warning| warning.to_string()))
     };
     ensure!(back_up("a.age").await?.is_none());
     configure("versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>").await?;

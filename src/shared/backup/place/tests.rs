@@ -89,11 +89,11 @@ async fn a_bucket_that_keeps_versions_for_ever_is_named() {
     })
     .await;
     place.delete("a").await.unwrap();
-    assert_eq!(place.hoards().await, None);
+    assert!(place.versions_warning().await.is_none());
     place.below("archives").unwrap().delete("a").await.unwrap();
-    assert!(place.hoards().await.unwrap().contains("no lifecycle rule expires them"));
-    assert!(place.hoards().await.unwrap().contains("rules cannot be read"));
-    assert_eq!(place.hoards().await, None);
+    assert!(place.versions_warning().await.unwrap().message.contains("no lifecycle rule expires them"));
+    assert!(place.versions_warning().await.unwrap().message.contains("rules cannot be read"));
+    assert!(place.versions_warning().await.is_none());
 }
 
 #[tokio::test]

@@ -55,7 +55,7 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         report.warning =
             left.map(|error| printable::line(&format!("cannot delete old backups: {}", one_line(&error)), 400));
     }
-    report.warning = report.warning.or_else(|| job.wait(place.hoards()));
+    report.warning = report.warning.or_else(|| job.wait(place.versions_warning()).map(|warning| warning.to_string()));
     Ok(report)
 }
 

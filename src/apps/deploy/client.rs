@@ -43,7 +43,7 @@ impl Backend {
         if let Self::Cluster(ctx) = self
             && may_exceed_the_api(&order)
         {
-            return order.submit(ctx, note).await;
+            return order.submit(ctx, note, false).await;
         }
         // A release keeps only its beginning, so a long commit message is no fault.
         let note = note.map(|note| printable::clip(&note, LONGEST_TEXT));

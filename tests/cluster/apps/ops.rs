@@ -66,6 +66,6 @@ async fn an_app_is_released_and_rolled_back_without_a_command_line(cluster: Arc<
 
 /// The live release, if the change has ended well.
 async fn live_after(ctx: &Context, change: Change) -> Outcome<Option<u32>> {
-    let report = change.submit(ctx, None).await?.follow().await?;
+    let report = change.submit(ctx, None).await?.follow(drop).await?;
     Ok(report.info.status.live_release.filter(|_| report.problem.is_none()))
 }

@@ -137,7 +137,7 @@ async fn submit_with(call: &Call, order: Order, note: Option<String>, no_cache: 
         Order::Deploy(deploy) => require_archive(&ctx, deploy).await?,
         _ => {}
     }
-    Ok(events.with(order.submit_with(&ctx, note, no_cache).await?))
+    Ok(events.with(order.submit(&ctx, note, no_cache).await?))
 }
 
 async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {

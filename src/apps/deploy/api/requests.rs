@@ -25,7 +25,7 @@ async fn request(call: Call) -> Outcome<Response> {
     let (mut request, sink) = (Request::resume(&feeding(&call, &feed).await?, call.parameter("handle"))?, feed.clone());
     let shown_release = release_filter(&call);
     let work = async move {
-        let mut report = request.follow_advising(|advice| sink.push(Item::Advice(advice))).await?;
+        let mut report = request.follow(|advice| sink.push(Item::Advice(advice))).await?;
         report.info.live = report.info.live.map(shown_release);
         sink.push(Item::Report(Box::new(report)));
         Ok(())

@@ -105,22 +105,13 @@ impl Request {
         Self { token, ctx, goal, before, progress, output, drained: None, types: None, maintenance: false }
     }
 
-    /// What somebody who has stopped following can do next.
-    pub fn advice(&self) -> String {
-        self.progress.advice(&self.ctx.name)
-    }
-
     /// Reports the progress until the request has ended, well or not. An error means that its end is unknown.
-    pub async fn follow(&mut self) -> Outcome<Report> {
-        self.follow_advising(drop).await
-    }
-
-    /// The same, and `advise` gets the [`advice`](Self::advice) whenever that is new.
-    pub(crate) async fn follow_advising(&mut self, mut advise: impl FnMut(String)) -> Outcome<Report> {
+    /// `advise` gets what somebody who stops following can do next, whenever that changes.
+    pub async fn follow(&mut self, mut advise: impl FnMut(String)) -> Outcome<Report> {
         let (mut heard, mut running, mut advice) = (instant(), None, String::new());
         let mut endings = endings::watch(&self.ctx);
         loop {
-            if std::mem::replace(&mut advice, self.advice()) != advice {
+            if std::mem::replace(&mut advice, self.progress.advice(&self.ctx.name)) != advice {
                 advise(advice.clone());
             }
             // The watch only shortens a pause, and holds no connection until the request has made a release.

@@ -69,13 +69,8 @@ pub struct Submitted {
 }
 
 impl Order {
-    /// Writes it, with a note for its release.
-    pub async fn submit(self, ctx: &Context, note: Option<String>) -> Outcome<Submitted> {
-        self.submit_with(ctx, note, false).await
-    }
-
-    /// Writes it. With `no_cache`, the build of a deploy or a rebuild does not use the cache.
-    pub(crate) async fn submit_with(self, ctx: &Context, note: Option<String>, no_cache: bool) -> Outcome<Submitted> {
+    /// Writes it, with a note for its release. With `no_cache`, its build does not use the cache.
+    pub async fn submit(self, ctx: &Context, note: Option<String>, no_cache: bool) -> Outcome<Submitted> {
         let (ctx, mut version) = (&ctx.acting_as_caller().await, None);
         let change = match self {
             Self::Deploy(deploy) => {

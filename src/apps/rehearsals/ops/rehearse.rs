@@ -126,7 +126,7 @@ mod tests {
             require_for(present, &deploy(flag, is_enabled)).await.unwrap();
             failures.push(Box::pin(deploy(flag, is_enabled).check(earlier)).await.unwrap_err());
             let order = Order::Deploy(Box::new(deploy(flag, is_enabled)));
-            failures.push(Box::pin(order.submit(earlier, None)).await.unwrap_err());
+            failures.push(Box::pin(order.submit(earlier, None, false)).await.unwrap_err());
         }
         for failure in failures {
             assert!(failure.hint.as_ref().is_some_and(|hint| hint.starts_with("upgrade the cluster")), "{failure:?}");

@@ -89,7 +89,7 @@ async fn submit(
 fn followed(mut request: Request, feed: Feed, commands: Commands) -> Body {
     let sink = feed.clone();
     let work = async move {
-        let report = request.follow().await?;
+        let report = request.follow(drop).await?;
         sink.push(Item::Report(Box::new(report)));
         Ok(())
     };

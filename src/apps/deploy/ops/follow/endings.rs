@@ -91,7 +91,7 @@ mod tests {
         let ctx = context(axum::Router::new().fallback(answer));
         let mut request = Request::new(ctx, Goal::default(), "new".into(), Before::of(&AppStatus::default()));
         request.types = Some((1, Types::default()));
-        let report = timeout(POLL_INTERVAL * 7 / 5, request.follow()).await.unwrap().unwrap();
+        let report = timeout(POLL_INTERVAL * 7 / 5, request.follow(drop)).await.unwrap().unwrap();
         assert_eq!((report.info.status.phase, report.problem), (Some(AppPhase::Running), None));
     }
 

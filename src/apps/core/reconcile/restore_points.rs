@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use bko_base::{condition, json};
+use bko_base::condition;
 use bko_workload::live;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::context::Pass;
 use super::volume_points::{self, Lack};
 use super::{Write, bindings, new_images};
-use crate::api::{Binding, Postgres, RESTORED_EARLIER, Reason, Release, RestorePoint, annotation};
+use crate::api::{Binding, RESTORED_EARLIER, Reason, Release, RestorePoint, annotation};
+use crate::backup_source::BackupSource;
 use crate::bindings::Addon;
 use crate::data_kind::DataKind;
 use crate::validate::Problem;
@@ -67,7 +68,8 @@ fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) 
     for binding in release.spec.bindings.iter().filter(|binding| seen.insert((&binding.kind, &binding.name))) {
         // Other add-ons have no schema to migrate.
         let Some(kind) = binding.addon_kind().filter(|kind| kind.is_database()) else { continue };
-        found.push((DataKind::from(kind), binding.name.as_str(), point(pass, release, bindings::addon(pass, binding))));
+        let (kind, addon) = (DataKind::from(kind), bindings::addon(pass, binding));
+        found.push((kind, binding.name.as_str(), point(pass, release, kind, addon)));
     }
     for name in volumes.into_iter().flatten() {
         found.push((DataKind::Volume, name, volume_points::point(pass, name, &request(release))));
@@ -111,18 +113,14 @@ fn listed(data: &[(DataKind, String)]) -> String {
 }
 
 /// A point without a time says why the release command may run without one.
-fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Result<RestorePoint, Lack> {
+fn point(pass: &mut Pass<'_>, release: &Release, kind: DataKind, addon: Option<&Addon>) -> Result<RestorePoint, Lack> {
     let missing = |why: &str| Ok(volume_points::missing(why));
-    // A MariaDB has a subset of these fields.
-    let decoded = addon.and_then(|addon| Some((addon, json::from_value::<Postgres>(&addon.object).ok()?)));
-    let Some((addon, Postgres { metadata, spec, status })) = decoded else {
-        return missing("the database was not found");
-    };
-    let status = status.unwrap_or_default();
+    let decoded = addon.and_then(|addon| Some((addon, BackupSource::read(kind, &addon.object).ok()?)));
+    let Some((addon, source)) = decoded else { return missing("the database was not found") };
     let request = request(release);
-    let dump = status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
-    let asked = metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
-    let is_unanswered = asked.is_some_and(|asked| status.observed_backup_request.as_ref() != Some(asked));
+    let dump = source.data.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
+    let asked = source.metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
+    let is_unanswered = source.unanswered_request().is_some();
     let is_wanted = pass.app.spec.rollout.backup != Some(false);
     // Also if the log has come since: a migration would wait for the dump's locks, and hold up the app behind it.
     let is_coming = dump.map_or(is_unanswered && asked == Some(&request), |dump| dump.phase == "Running");
@@ -130,7 +128,7 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Resul
         return missing("the installation has no backup location");
     } else if is_coming && is_wanted && bindings::is_ready(addon) {
         return Err(Lack::BackingUp);
-    } else if condition::is_true(&status.addon.conditions, "Log") {
+    } else if condition::is_true(&source.conditions, "Log") {
         return Ok(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
     }
     match dump {
@@ -142,7 +140,7 @@ fn point(pass: &mut Pass<'_>, release: &Release, addon: Option<&Addon>) -> Resul
         Some(dump) if !is_coming => Err(Lack::Failed(format!("its backup {} failed", dump.name))),
         // It is the way out of an outage.
         None if release.spec.reason == Reason::Rollback => missing("rollbacks do not wait for a backup"),
-        None if status.provider.as_deref() == Some("external") && spec.backups.is_none() => {
+        None if source.database().is_external() && source.is_opted_out(None) => {
             missing("the database is external and has no spec.backups")
         }
         // It may be back by the time that the command connects.

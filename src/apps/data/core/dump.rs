@@ -34,9 +34,6 @@ pub const DUMP: &str = ".dump.age";
 /// In the condition `Restored`, what follows this says how the database differs from its source.
 pub const WARNING: &str = "; warning: ";
 
-/// How the folder of a MariaDB ends. No add-on has a dot in its name, so no Postgres has such a folder.
-pub const MARIADB: &str = ".mariadb";
-
 const NAME: &str = "%Y%m%d-%H%M%S";
 
 /// The folder of a database's dumps below the place's prefix, with a slash at its end.

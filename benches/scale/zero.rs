@@ -5,9 +5,9 @@
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use bko_base::names::CONTROLLER_MANAGER;
 use anyhow::{Context, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::names::GROUP;
 use bko_testkit::control_plane::ETCD;

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_runtime::server::Server;
 use bko_api::need::{PLATFORM_ADMIN, PLATFORM_VIEWER};
 use bko_api::{Call, Endpoint, Folder, Host, Operation, Outcome, Part, Problem, Reason, Running};
 use bko_backup_cluster::Status;
 use bko_engine::cli::exit::Code;
 use bko_engine::cluster::{Cluster, Limits};
 use bko_engine::inspect::{Inspection, Request, inspect};
+use bko_runtime::server::Server;
 use include_dir::include_dir;
 use serde::Deserialize;
 use tokio::runtime::Handle;

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use bko_core::entry_point::Addresses;
 use bko_base::object::{Live, Object};
+use bko_core::entry_point::Addresses;
 use bko_core::manifest::Rendered;
 use bko_core::preflight::Finding;
 use bko_core::profile::Values;

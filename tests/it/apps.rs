@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_install::pull::{self, Outcome};
-use bko_apps_install::{FAMILY, address, configuration};
 use bko_apps_core::config::{Config, REGISTRY, Routing, RoutingMode};
 use bko_apps_core::edge::{Acme, Edge};
 use bko_apps_core::project;
+use bko_apps_install::pull::{self, Outcome};
+use bko_apps_install::{FAMILY, address, configuration};
 use bko_core::manifest::{self, Rendered};
 use bko_core::preflight::CheckStatus;
 use bko_core::preflight::requirements::{Listed, Observed};

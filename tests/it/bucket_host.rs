@@ -1,8 +1,8 @@
 //! What the installer renders for the public host of buckets. `tests/node/apps/uploads.rs` runs it.
 
-use bko_apps_install::configuration;
 use bko_apps_core::edge::annotation;
 use bko_apps_core::validate;
+use bko_apps_install::configuration;
 use serde_json::{Value, json};
 
 use crate::apps::{apps, body, find, list};

@@ -1,6 +1,5 @@
 //! The server's configuration: its defaults, its flags, and its way from a profile to a pod.
 
-use bko_runtime::http::Bounds;
 use bko_core::manifest::Rendered;
 use bko_farm::gateway::rules::Rules;
 use bko_farm::server::ServerArgs;
@@ -9,6 +8,7 @@ use bko_farm_core::config::{DataPath, FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERV
 use bko_farm_core::install::daemon;
 use bko_farm_core::names::{BUILDS_NAMESPACE, DAEMON_PORT};
 use bko_farm_core::settings::Settings;
+use bko_runtime::http::Bounds;
 use clap::{CommandFactory as _, Parser};
 use serde_json::{Value, json};
 

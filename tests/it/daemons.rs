@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use bko_base::arch::Arch;
-use bko_farm_core::config::CacheKind;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::config::Base;
 use bko_farm_core::build::{PROJECT_KEY, build, disruption, with_claim};
+use bko_farm_core::config::CacheKind;
 use bko_farm_core::settings::{Sandbox, Settings};
 use bko_farm_core::validate::{Invalid, servable, validate};
 

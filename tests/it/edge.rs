@@ -4,10 +4,10 @@ mod passes;
 
 use std::collections::BTreeSet;
 
-use bko_apps_install::{configuration, next_steps};
 use bko_apps_core::api::Issuer;
 use bko_apps_core::edge::{self, CertificateRequest, CertificateSource, annotation, provided};
 use bko_apps_core::project;
+use bko_apps_install::{configuration, next_steps};
 use bko_core::manifest::Rendered;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! What the installer renders for one server, and what it reads of its node. `tests/node/apps` runs it.
 
-use bko_apps_install::{configuration, host_ports, next_steps};
 use bko_apps_core::api::Issuer;
+use bko_apps_install::{configuration, host_ports, next_steps};
 use bko_core::derive::NODES;
 use bko_core::entry_point::{Addresses, EntryPoint};
 use bko_core::manifest::Rendered;

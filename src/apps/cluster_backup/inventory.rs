@@ -119,7 +119,9 @@ pub(crate) async fn list(root: &Place, projects: &[String]) -> Result<Vec<Stored
         }
     }
     // A database is listed twice if it has both dumps and a log.
-    all.sort_by_cached_key(|it| (it.project.clone(), it.tag.clone(), restic::Kind::of(it.kind), it.name.clone(), it.kind.name()));
+    all.sort_by_cached_key(|it| {
+        (it.project.clone(), it.tag.clone(), restic::Kind::of(it.kind), it.name.clone(), it.kind.name())
+    });
     all.dedup();
     Ok(all)
 }

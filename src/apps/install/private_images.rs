@@ -25,13 +25,7 @@ const RELAY_FIX: &str = "the registry of apps needs a login in imagePullSecrets,
                          without a pull Secret, use --set apps.privateImages.detect=false";
 
 /// The values with the images that projects use beside those of add-ons. Each is an image, or a map of images.
-const IMAGE_VALUES: [&str; 5] = [
-    IMAGE,
-    "daemon.image",
-    "apps.builder",
-    "backup.resticImage",
-    "backup.rcloneImage",
-];
+const IMAGE_VALUES: [&str; 5] = [IMAGE, "daemon.image", "apps.builder", "backup.resticImage", "backup.rcloneImage"];
 
 /// Registries on which a private image says nothing about the images of other owners.
 const SHARED_HOSTS: [&str; 4] = ["docker.io", "ghcr.io", "quay.io", "gcr.io"];

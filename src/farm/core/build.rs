@@ -26,8 +26,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube_core::Resource;
 use sha2::{Digest, Sha256};
 
-use crate::config::CacheKind;
 use crate::cached::CachedService;
+use crate::config::CacheKind;
 use crate::discard::state as discard_state;
 use crate::names::GROUP;
 use crate::settings::Settings;

@@ -1,8 +1,8 @@
 //! What the reconcile reports of a daemon: phase, replicas and conditions as a
 //! pure function of what was observed.
 
-use bko_base::quantity::size;
 use bko_base::condition;
+use bko_base::quantity::size;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 

@@ -1,8 +1,8 @@
 //! Backups as the installer sees them: three components, and the formats of their values. Pure.
 
-use bko_base::value::Format;
 use bko_backup::Recipient;
 use bko_base::error::one_line;
+use bko_base::value::Format;
 use bko_core::bundle::embedded::Folder;
 use bko_core::family::Family;
 use include_dir::include_dir;

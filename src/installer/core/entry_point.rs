@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
-use bko_base::object::{Live, Object, ObjectId};
 use bko_base::json::from_value;
+use bko_base::object::{Live, Object, ObjectId};
 use k8s_openapi::api::core::v1::Service;
 use serde::Serialize;
 use serde_json::Value;
@@ -163,7 +163,7 @@ pub fn advice(names: &str, service: &str, port: i64, addresses: &Addresses) -> S
 
 #[cfg(test)]
 mod tests {
-use bko_base::object::Runlevel;
+    use bko_base::object::Runlevel;
     use serde_json::json;
 
     use super::*;

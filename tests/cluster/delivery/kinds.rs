@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use anyhow::{Context as _, Result, ensure};
 use bko_base::value::strict;
 use bko_base::yaml;
-use anyhow::{Context as _, Result, ensure};
 use bko_delivery_core::api::{Cell, PackageDeployment, Store};
 use bko_testkit::{Cluster, Test, test};
 use kube::api::{Patch, PatchParams};

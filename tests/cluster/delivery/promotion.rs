@@ -3,8 +3,8 @@
 use std::process::Command;
 use std::sync::{Arc, Once};
 
-use bko_base::yaml;
 use anyhow::{Context as _, Result};
+use bko_base::yaml;
 use bko_delivery::ops::status::{self, Filter};
 use bko_testkit::cluster::KUBECONFIG;
 use bko_testkit::http_proxy::{Fault, HttpProxy};

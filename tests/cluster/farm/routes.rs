@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bko_base::names::CONTROLLER_MANAGER;
 use anyhow::{Context, ensure};
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::provisioner::BuildId;
 use bko_testkit::audit::Write;

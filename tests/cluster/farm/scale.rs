@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_base::names::CONTROLLER_MANAGER;
 use anyhow::ensure;
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::key::Project;
 use bko_testkit::server::{self, Server};

@@ -3,14 +3,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bko_base::names::CONTROLLER_MANAGER;
-use bko_runtime::internal::guarded;
 use anyhow::{Context, ensure};
 use axum::routing::get;
 use axum::{Json, Router};
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm::gateway::streams::PATH;
 use bko_farm_core::activity::{QUIET, Summary};
 use bko_farm_core::api::Phase;
+use bko_runtime::internal::guarded;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use jiff::Timestamp;

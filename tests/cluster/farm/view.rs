@@ -4,8 +4,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_base::names::CONTROLLER_MANAGER;
 use anyhow::{Context, ensure};
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::Phase;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use bko_testkit::{Cluster, eventually, executable, in_time, process};

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bko_base::names::CONTROLLER_MANAGER;
-use bko_runtime::internal::{AskError, tell};
 use anyhow::{Context, ensure};
+use bko_base::names::CONTROLLER_MANAGER;
 use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::activity::QUIET;
 use bko_farm_core::api::Phase;
 use bko_farm_core::key::Project;
+use bko_runtime::internal::{AskError, tell};
 use bko_testkit::server::{self, KEY, REPO, Server};
 use bko_testkit::{Cluster, DEADLINE, Late};
 use futures::future::try_join_all;

@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_runtime::http::Bounds;
-use bko_runtime::tls::{Certificate, Files};
 use bko_farm::client::api_trust;
 use bko_farm::gateway::directory::API;
 use bko_farm::gateway::source::{Relayed, SourceKey};
 use bko_farm::route::{self, Metrics, RateLimit, Router, Timeouts};
+use bko_runtime::http::Bounds;
+use bko_runtime::tls::{Certificate, Files};
 use rcgen::ExtendedKeyUsagePurpose;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};

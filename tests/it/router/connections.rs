@@ -173,7 +173,7 @@ fn the_time_outs_are_the_reference_s() {
 
 /// A listener with so many places.
 async fn crowded(connections: usize) -> (std::net::SocketAddr, tokio_util::sync::CancellationToken) {
-use bko_runtime::http::{self, Bounds};
+    use bko_runtime::http::{self, Bounds};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let app = axum::Router::new()

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_runtime::tls::{Certificate, Files};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_farm::route::{Metrics, Router, run};
 use bko_runtime::http::Bounds;
+use bko_runtime::tls::{Certificate, Files};
 use rcgen::ExtendedKeyUsagePurpose;
 use tokio::net::TcpListener;
 use tokio::process::Command;

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use crate::executable::executable;
 use crate::process;
-use bko_base::yaml;
 use anyhow::Result;
+use bko_base::yaml;
 use serde_json::Value;
 
 /// All objects of a profile with these values, in the order of applying.

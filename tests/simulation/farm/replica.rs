@@ -81,7 +81,13 @@ impl Replica {
         let ((sender, elected), (relay, leading)) = (watch::channel(false), watch::channel(false));
         tokio::spawn(tell(elected, relay, observe));
         let lease = lease::Config { namespace: "buildkit-operator".into(), name: "leader".into(), identity, clock };
-        tokio::spawn(lease::run(client.clone(), lease, bko_runtime::election::Timing::default(), sender, leaving.clone()));
+        tokio::spawn(lease::run(
+            client.clone(),
+            lease,
+            bko_runtime::election::Timing::default(),
+            sender,
+            leaving.clone(),
+        ));
         let sources = ActivitySources { namespace: "buildkit-operator".into(), port: 8081, token: None, own: None };
         let activity = ActivityPoller::start(client.clone(), view.clone(), sources, leaving.clone());
         let (metrics, seen) = (Arc::new(ControllerMetrics::default()), Pollers { activity, figures });

@@ -11,8 +11,8 @@ use bko_base::{printable, table};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
-use kube::api::{ListParams, ObjectMeta};
 use kube::Api;
+use kube::api::{ListParams, ObjectMeta};
 use serde::Serialize;
 use serde_json::json;
 
@@ -105,7 +105,8 @@ fn kept_projects(Objects { apps, data }: &Objects) -> Vec<Item> {
 /// A restore or an upgrade leaves the earlier database running.
 fn unattached_databases(objects: &Objects) -> impl Iterator<Item = Item> {
     objects.data.iter().filter_map(move |database| {
-        let (kind, owner) = (database.kind.addon().filter(|it| it.is_database())?, objects.app_in(database.namespace())?);
+        let (kind, owner) =
+            (database.kind.addon().filter(|it| it.is_database())?, objects.app_in(database.namespace())?);
         let (app, name) = (project_of(&database.metadata)?, database.name());
         let is_attached = owner.spec.bindings.iter().any(|binding| binding.is_to(kind, name));
         (!is_attached && preview::parent(&owner.metadata).is_none()).then(|| Item {

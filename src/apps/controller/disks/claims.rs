@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bko_apps_core::api::{App, Binding, label};
 use bko_apps_core::backup_source::BackupSource;
-use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{Claim, Stop};
 use bko_apps_core::{preview, project, quantity};
 use bko_runtime::watches::{Cache, Source, Watch};

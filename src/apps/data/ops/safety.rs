@@ -114,7 +114,9 @@ impl Objects {
         let mut all = Vec::new();
         for source in self.data.iter().filter(|source| source.keeps_data()) {
             let app = self.app_in(source.namespace());
-            let Some(project) = project_of(source.namespace()).filter(|_| !app.is_some_and(is_passing)) else { continue };
+            let Some(project) = project_of(source.namespace()).filter(|_| !app.is_some_and(is_passing)) else {
+                continue;
+            };
             let judge = Judge { project: project.into(), app, place, now };
             all.extend(if source.kind.is_database() { judge.database(source) } else { vec![judge.snapshots(source)] });
         }
@@ -140,7 +142,11 @@ impl Objects {
 }
 
 /// A kind that is not served has no objects.
-async fn list<T: DeserializeOwned>(client: &Client, namespace: Option<&str>, kind: ApiResource) -> Outcome<Vec<Arc<T>>> {
+async fn list<T: DeserializeOwned>(
+    client: &Client,
+    namespace: Option<&str>,
+    kind: ApiResource,
+) -> Outcome<Vec<Arc<T>>> {
     let api: Api<DynamicObject> = match namespace {
         Some(namespace) => Api::namespaced_with(client.clone(), namespace, &kind),
         None => Api::all_with(client.clone(), &kind),

@@ -210,11 +210,7 @@ async fn source_names(app: &Backend) -> Outcome<BTreeSet<String>> {
     let mut names = BTreeSet::from(PLATFORM_SOURCES.map(String::from));
     names.extend(app.info().await?.status.processes.into_keys());
     let addons = app.addons().await?.into_iter();
-    names.extend(
-        addons
-            .filter(|addon| addon.kind.has_server())
-            .map(|addon| addon.name),
-    );
+    names.extend(addons.filter(|addon| addon.kind.has_server()).map(|addon| addon.name));
     Ok(names)
 }
 

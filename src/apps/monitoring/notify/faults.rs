@@ -277,7 +277,8 @@ mod tests {
     fn lost_data_is_reported_with_the_command_that_restores_it() {
         let loss = data_loss::Cause::Wiped.condition(DataKind::Volume, "shop", "one", hour(1));
         let (metadata, status) = (json!({"namespace": "app-shop", "name": "one"}), json!({"conditions": [loss]}));
-        let of_volume = health(&read(json!({"kind": "Volume", "metadata": metadata, "spec": {"size": "1Gi"}, "status": status})));
+        let of_volume =
+            health(&read(json!({"kind": "Volume", "metadata": metadata, "spec": {"size": "1Gi"}, "status": status})));
         let want = "The data of the volume one of the app shop is gone|bko-install app volumes restore one --as one --app shop|3600";
         assert_eq!(said(of_volume), want);
         let of_database = said(health(&postgres(json!({"metadata": metadata, "spec": {}, "status": status}))));

@@ -2,8 +2,8 @@
 //!
 //! It is refused before the commit, because one bad object stops Flux for a whole cell.
 
-use bko_workload::cron;
 use bko_base::dns;
+use bko_workload::cron;
 use serde_json::{Map, Value};
 
 use crate::api::{PackageDeployment, PackageDeploymentSpec, bounds};

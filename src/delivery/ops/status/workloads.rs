@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bko_workload::{cron, pod};
 use bko_delivery_core::api::{PackageDeployment, annotation, label};
 use bko_delivery_core::overview::{Activity, Row, causes};
+use bko_workload::{cron, pod};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec};

@@ -15,7 +15,6 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::config::CacheKind;
 use super::config::{self, Base};
 use super::profile::{Confinement, is_stock};
 use super::room::{Room, quantity};
@@ -24,6 +23,7 @@ use crate::api::Tier;
 use crate::cache_folder::{self, Preparation};
 use crate::certificates;
 use crate::cold_cache::{self, NO_METADATA};
+use crate::config::CacheKind;
 use crate::safeguards;
 use crate::settings::Settings;
 use crate::validate::Valid;

@@ -135,7 +135,10 @@ mod tests {
 
     #[test]
     fn sizes_are_for_people() {
-        assert_eq!([0, 3 << 20, 1200 << 20, 60 << 30].map(bko_base::quantity::size), ["0 B", "3.0 MiB", "1.2 GiB", "60.0 GiB"]);
+        assert_eq!(
+            [0, 3 << 20, 1200 << 20, 60 << 30].map(bko_base::quantity::size),
+            ["0 B", "3.0 MiB", "1.2 GiB", "60.0 GiB"]
+        );
     }
 
     proptest! {

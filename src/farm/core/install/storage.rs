@@ -6,8 +6,8 @@ use bko_core::preflight::requirements::Observed;
 use bko_core::profile::Values;
 use serde_json::Value;
 
-use crate::config::CacheKind;
 use super::check;
+use crate::config::CacheKind;
 use crate::settings::Settings;
 
 /// What the installation wants of storage.

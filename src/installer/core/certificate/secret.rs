@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use bko_base::object::{Object, ObjectId};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bko_base::object::{Object, ObjectId};
 use serde_json::{Map, Value};
 
 use super::CertificateSpec;

@@ -4,7 +4,6 @@
 use bko_base::value::syntax::{self, ImageProblem};
 use serde_json::Value;
 
-
 /// Path within an object, and what is wrong there.
 pub(crate) type Finding = (Vec<String>, String);
 

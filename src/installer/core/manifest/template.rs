@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use bko_base::fault::Fault;
+use bko_base::quantity::Quantity;
 use bko_base::value::syntax;
 use bko_base::{document, emit};
-use bko_base::quantity::Quantity;
 use minijinja::value::{Serde, Value as Jinja};
 use minijinja::{Environment, Error, ErrorKind, Output, OutputSpan, OutputSpanKind, State, UndefinedBehavior};
 use serde_json::Value;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use bko_base::object::{Object, ObjectId};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bko_base::object::{Object, ObjectId};
 use serde_json::Value;
 
 use super::changes::{Action, Plan};

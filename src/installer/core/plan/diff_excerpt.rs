@@ -4,7 +4,6 @@
 use bko_base::printable::clip;
 use serde_json::{Map, Value};
 
-
 /// The most characters shown of a value.
 const LONGEST: usize = 80;
 

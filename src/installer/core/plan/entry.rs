@@ -3,7 +3,6 @@
 use bko_base::object::{ObjectId, Runlevel};
 use serde::{Deserialize, Serialize};
 
-
 /// One object that the installation owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryEntry {

@@ -3,7 +3,6 @@
 use bko_base::object::ObjectId;
 use serde::Serialize;
 
-
 /// The ConfigMap that lists the parts of the cluster's copy of the profile. Their names begin with this one.
 pub const STORED_PROFILE_MAP: &str = "bko-install-profile";
 

@@ -176,7 +176,7 @@ fn is_our_state(kind: &ObjectId, metadata: &ObjectMeta, our_managers: &[&str]) -
 
 #[cfg(test)]
 mod tests {
-use bko_base::object::Runlevel;
+    use bko_base::object::Runlevel;
 
     use super::*;
 

@@ -216,7 +216,7 @@ fn recreated(observed: &Observed<'_>, why: &str) -> Step {
 
 #[cfg(test)]
 mod tests {
-use bko_base::object::{ObjectId, Runlevel};
+    use bko_base::object::{ObjectId, Runlevel};
     use serde_json::json;
 
     use super::*;

@@ -189,8 +189,8 @@ fn holds<'a>(namespace: &str, staying: impl Iterator<Item = &'a ObjectId>) -> Op
 
 #[cfg(test)]
 mod tests {
-use bko_base::names::INSTALLER_MANAGER;
-use bko_base::object::Runlevel;
+    use bko_base::names::INSTALLER_MANAGER;
+    use bko_base::object::Runlevel;
     use serde_json::json;
 
     use super::*;

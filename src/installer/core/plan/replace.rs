@@ -6,7 +6,6 @@ use bko_base::object::ObjectId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-
 /// What is lost while an object is made anew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

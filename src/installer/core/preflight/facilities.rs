@@ -138,7 +138,7 @@ fn pressure(node: &Value) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-use bko_base::object::{Object, ObjectId, Runlevel};
+    use bko_base::object::{Object, ObjectId, Runlevel};
     use serde_json::json;
 
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bko_base::object::Live;
 use bko_base::json::from_value;
+use bko_base::object::Live;
 use bko_base::quantity::Quantity;
 use k8s_openapi::api::core::v1::{NamespaceCondition, NamespaceStatus};
 use serde_json::Value;

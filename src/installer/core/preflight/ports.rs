@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_base::object::{Object, Live};
 use bko_base::json::from_value;
+use bko_base::object::{Live, Object};
 use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::{ContainerPort, Pod, Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

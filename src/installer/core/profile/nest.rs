@@ -4,7 +4,6 @@ use bko_base::document::describe;
 use bko_base::yaml::MAX_DEPTH;
 use serde_json::{Map, Value};
 
-
 /// A list is filled up to an index, so a slip must not ask for all memory.
 const MAX_INDEX: usize = 9999;
 

@@ -2,11 +2,11 @@
 
 use bko_base::document::{Document, kind_of};
 use bko_base::fault::Fault;
+use bko_base::json;
 use bko_base::names::dns_label;
 use bko_base::object::Runlevel;
 use bko_base::readiness::{self, Declared};
 use bko_base::value::ValueSpec;
-use bko_base::json;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

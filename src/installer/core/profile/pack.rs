@@ -11,7 +11,7 @@ use std::fmt;
 
 use bko_base::document::parse_mapping;
 use bko_base::fault::{Fault, Faults, unless};
-use bko_base::{yaml, json};
+use bko_base::{json, yaml};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -5,8 +5,8 @@ mod moves;
 
 use std::path::PathBuf;
 
-use bko_base::object::{ObjectId, Runlevel};
 use anyhow::ensure;
+use bko_base::object::{ObjectId, Runlevel};
 use bko_core::manifest;
 use bko_core::profile::{self, Request};
 use bko_engine::cli::platform::Platform;

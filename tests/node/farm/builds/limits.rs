@@ -1,7 +1,7 @@
 //! Daemons that have little: CPU, room, bandwidth.
 
-use bko_base::arch::Arch;
 use anyhow::{Context, ensure};
+use bko_base::arch::Arch;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::key::{Project, Repo};
 use bko_testkit::installation::{BUILDS, Installation, OPERATOR, Route};

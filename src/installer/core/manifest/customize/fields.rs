@@ -4,7 +4,6 @@ use bko_base::document::kind_of;
 use bko_base::value::{Format, Rule, did_you_mean};
 use serde_json::{Map, Value};
 
-
 /// The value as a mapping that has only known keys.
 pub(super) fn mapping<'a>(value: &'a Value, known: &[&str]) -> Result<&'a Map<String, Value>, String> {
     let map = value.as_object().ok_or_else(|| format!("expected a mapping, found {}", kind_of(value)))?;

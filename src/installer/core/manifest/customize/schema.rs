@@ -4,7 +4,6 @@
 
 use bko_base::object::ObjectId;
 
-
 const BUILT_IN_GROUPS: [&str; 17] = [
     "",
     "admissionregistration.k8s.io",

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bko_base::document;
 use bko_base::names::COMPONENT_LABEL;
 use bko_base::object::{BOOTSTRAP, Live, Object, ObjectId};
-use bko_base::document;
 use serde_json::Value;
 
 use super::{Recipe, immutable};

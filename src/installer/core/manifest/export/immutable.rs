@@ -87,7 +87,7 @@ fn at(body: &Value, field: &str) -> Value {
 mod tests {
     use std::sync::Arc;
 
-use bko_base::object::Runlevel;
+    use bko_base::object::Runlevel;
     use serde_json::json;
 
     use super::*;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bko_base::object::{Live, Object};
 use serde_json::Value;
 
-
 const FLUX: &str = "kustomize.toolkit.fluxcd.io/prune";
 pub(super) const FLUX_APPLY: &str = "kustomize.toolkit.fluxcd.io/ssa";
 const ARGO_SYNC: &str = "argocd.argoproj.io/sync-options";

@@ -2,11 +2,11 @@
 //!
 //! No message quotes a value, because the file may hold a Secret.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bko_base::document::{self, Document, kind_of};
 use bko_base::fault::Fault;
 use bko_base::object::{Live, ObjectId};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

@@ -4,7 +4,6 @@
 use bko_base::object::ObjectId;
 use bko_base::value::did_you_mean;
 
-
 /// The API groups without a dot, and their kinds. No CRD can add to them.
 #[rustfmt::skip]
 const CLOSED_GROUPS: &[(&str, &[&str])] = &[

@@ -2,4 +2,4 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
-pub mod ops;
+pub(crate) mod ops;

@@ -17,7 +17,7 @@ use crate::ops::{Event, Outcome, usage};
 /// Config vars to set. It has no `Debug`, since it holds their values.
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct ConfigImport {
+pub(crate) struct ConfigImport {
     /// The text of a `.env` file.
     dotenv: String,
     /// A note for the release.
@@ -26,7 +26,7 @@ struct ConfigImport {
 
 /// Config vars that are written.
 #[derive(Serialize, JsonSchema)]
-struct ImportedConfig {
+pub(crate) struct ImportedConfig {
     /// Their release.
     #[serde(flatten)]
     submitted: Submitted,

@@ -27,7 +27,7 @@ type Answer = Outcome<Reported<Submitted>>;
 
 /// What was under way when a cancel came.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct Cancelled {
+pub(crate) struct Cancelled {
     /// The number of the build.
     pub build: Option<u32>,
     /// The number of the release.

@@ -30,7 +30,7 @@ use crate::settings::ops::config;
 /// A Compose file to review. It has no `Debug`, since it may hold passwords.
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct ComposeFile {
+pub(crate) struct ComposeFile {
     /// Its text.
     compose: String,
 }
@@ -38,7 +38,7 @@ struct ComposeFile {
 /// What to deploy: either `compose` or `template`. It has no `Debug`, since it holds the values of config vars.
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct StackDeployment {
+pub(crate) struct StackDeployment {
     /// The text of a Compose file.
     compose: Option<String>,
     /// The name of a template of the catalogue.
@@ -54,7 +54,7 @@ struct StackDeployment {
 
 /// What a deploy of a Compose file or a template would do.
 #[derive(Serialize, JsonSchema)]
-struct StackReview {
+pub(crate) struct StackReview {
     /// What the files run, publish and need, in any app.
     summary: Summary,
     /// The public hosts that this app would have.

@@ -13,7 +13,7 @@ use crate::ops::context::{Context, Outcome, failed};
 
 /// What runs of an app.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-pub struct Instances {
+pub(crate) struct Instances {
     /// By process type, the oldest first.
     pub instances: Vec<Instance>,
     /// Why `web` has none, if it sleeps or the app is stopped for a full disk.
@@ -23,7 +23,7 @@ pub struct Instances {
 /// The pod of a process type.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Instance {
+pub(crate) struct Instance {
     /// Such as `web.1`.
     pub instance: String,
     /// Its process type.

@@ -43,7 +43,7 @@ const CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// A project whose app is destroyed, and whose data is kept.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct KeptProject {
+pub(crate) struct KeptProject {
     /// Its name.
     pub name: String,
     /// The namespace with its data.

@@ -43,7 +43,7 @@ enum Verdict {
 
 /// A webhook that was heard.
 #[derive(Serialize, JsonSchema)]
-struct Heard {
+pub(crate) struct Heard {
     /// The project whose forge is read again.
     project: String,
 }

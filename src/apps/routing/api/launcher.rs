@@ -22,7 +22,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 /// An app that the caller may open.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct OpenableApp {
+pub(crate) struct OpenableApp {
     /// Its name.
     name: String,
     /// Where a browser reaches it, the platform's own address first. One that is internal or not deployed has none.

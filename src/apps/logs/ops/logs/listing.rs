@@ -12,7 +12,7 @@ type Named = Vec<(String, Pod)>;
 
 /// The last list, and when it was asked for.
 #[derive(Debug, Default)]
-pub struct Listing(Mutex<Option<(Instant, Named)>>);
+pub(crate) struct Listing(Mutex<Option<(Instant, Named)>>);
 
 impl Listing {
     /// The instances by a list that was asked for after this time, so that no follower sees them go back.

@@ -3,6 +3,6 @@
 
 fn main() {
     for folder in ["manifests/bootstrap", "manifests/namespaces"] {
-        println!("cargo::rerun-if-changed=../../{folder}");
+        println!("cargo::rerun-if-changed=../../../{folder}");
     }
 }

@@ -74,7 +74,7 @@ impl GatewayListen {
     }
 
     /// Where it is reached from this host.
-    pub(crate) fn from_here(self) -> IpAddr {
+    pub(crate) fn local_address(self) -> IpAddr {
         match self {
             Self::Address(ListenAddress::One(address)) if address.ip().is_unspecified() && address.is_ipv6() => {
                 Ipv6Addr::LOCALHOST.into()

@@ -182,6 +182,7 @@ fn a_record_beside_the_right_one_is_named_and_the_host_is_still_served() {
             world.observed.answers.dns.get_or_insert_default().remove(host);
             world.settle();
             assert_eq!(*world.domain(host), before);
+            world.observed.answers.dns = None;
         }
         world.resolves(host, &[EDGE, "\"shop\""]);
         assert!(!world.domain(host).message.as_deref().unwrap_or_default().contains("also resolves"));

@@ -94,7 +94,7 @@ impl<'a> Run<'a> {
             return Err(Failure::other(refusal));
         }
         let (namespace, kind) = (pass.source.namespace(), pass.method.kind);
-        let seed = seed::find(&pass.secrets)?;
+        let seed = seed::find(pass.secrets)?;
         let has_client = purpose.client_step(kind).is_some();
         let (address, credentials) = if has_client { Default::default() } else { server_access(pass)? };
         let folder = restic::folder(namespace, seed, kind, source);

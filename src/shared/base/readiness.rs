@@ -135,6 +135,10 @@ fn condition<'a>(object: &'a Value, kind: &str) -> Option<(&'a str, String)> {
     Some((text(condition, "/status").unwrap_or("Unknown"), reason_and_message(condition)))
 }
 
+fn condition_reason<'a>(object: &'a Value, kind: &str) -> Option<&'a str> {
+    text(condition_object(object, kind)?, "/reason")
+}
+
 fn condition_object<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     let conditions = object.pointer("/status/conditions")?.as_array()?;
     conditions.iter().find(|condition| text(condition, "/type") == Some(kind))

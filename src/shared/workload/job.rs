@@ -97,6 +97,8 @@ pub struct End {
     pub at: Option<Timestamp>,
     /// Why it failed. `None` if it succeeded.
     pub failure: Option<String>,
+    /// Whether it failed because it reached its `activeDeadlineSeconds`.
+    pub has_timed_out: bool,
 }
 
 /// How a Job ended, if it has.
@@ -105,7 +107,8 @@ pub fn end(job: &Job) -> Option<End> {
     let last = conditions.find(|c| c.status == "True" && matches!(c.type_.as_str(), "Complete" | "Failed"))?;
     let words: Vec<&str> = [&last.reason, &last.message].into_iter().filter_map(Option::as_deref).collect();
     let failure = (last.type_ == "Failed").then(|| words.join(": "));
-    Some(End { at: last.last_transition_time.as_ref().map(|time| time.0), failure })
+    let has_timed_out = failure.is_some() && last.reason.as_deref() == Some("DeadlineExceeded");
+    Some(End { at: last.last_transition_time.as_ref().map(|time| time.0), failure, has_timed_out })
 }
 
 /// Whether the Job controller has taken the Job up. kstatus calls such a Job current.
@@ -158,6 +161,16 @@ mod tests {
         assert_eq!(ended("Failed", "False"), None);
         assert_eq!(ended("Failed", "True").unwrap().failure.unwrap(), "Why");
         assert_eq!(ended("Complete", "True").unwrap().failure, None);
+    }
+
+    #[test]
+    fn a_timeout_is_recognised_by_the_reason_and_not_by_the_message() {
+        let has_timed_out = |reason: &str, message: &str| {
+            let condition = json!({"type": "Failed", "status": "True", "reason": reason, "message": message});
+            end(&parsed(json!({"status": {"conditions": [condition]}}))).unwrap().has_timed_out
+        };
+        assert!(has_timed_out("DeadlineExceeded", "Job was active longer than specified deadline"));
+        assert!(!has_timed_out("BackoffLimitExceeded", "DeadlineExceeded"));
     }
 
     #[test]

@@ -177,7 +177,7 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
     };
     let job = pass.job_of(&build.metadata);
     if let Some((job, end)) = job.and_then(|job| Some((job, job::end(job)?))) {
-        if end.failure.is_some_and(|failure| failure.starts_with("DeadlineExceeded")) {
+        if end.has_timed_out {
             return Ok(fail(status, late()));
         }
         return ended(pass, job, None, status, is_overdue);

@@ -231,8 +231,8 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<State>
     }
     let pods = job::pods(job, pass.pods()?);
     pass.look_briskly(&pods, job.metadata.creation_timestamp.as_ref());
-    if let Some(failure) = end.and_then(|end| end.failure) {
-        let exit = job::last_exit(&pods, RELEASE).filter(|_| !failure.starts_with("DeadlineExceeded"));
+    if let Some(job::End { failure: Some(failure), has_timed_out, .. }) = end {
+        let exit = job::last_exit(&pods, RELEASE).filter(|_| !has_timed_out);
         let how = exit.map_or(format!("failed: {failure}"), |exit| format!("exited with code {}", exit.exit_code));
         let pod = pods.first().copied();
         let quote = |text: &str| super::masking::clean(pass, release, text).unwrap_or_default();

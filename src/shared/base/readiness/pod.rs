@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{State, condition, text};
+use super::{State, condition, condition_reason, text};
 
 /// What is wrong with a pod, down to the container.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ pub fn trouble(pod: &Value) -> Option<Trouble> {
         return Some(Trouble { container: None, why: Why::Failed, detail: failed_detail(pod) });
     }
     match condition(pod, "PodScheduled") {
-        Some(("False", why)) if why.starts_with("Unschedulable") => {
+        Some(("False", why)) if condition_reason(pod, "PodScheduled") == Some("Unschedulable") => {
             Some(Trouble { container: None, why: Why::Unschedulable, detail: why })
         }
         _ => unready(pod),

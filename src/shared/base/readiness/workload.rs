@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{State, condition, count, text, unseen};
+use super::{State, condition, condition_reason, count, text, unseen};
 
 /// Whether the control plane, not the object, is why no pod was made. Its controller tries again.
 fn passes(why: &str) -> bool {
@@ -30,7 +30,7 @@ pub(super) fn deployment(object: &Value) -> State {
         return if passes(&why) { State::Pending(why) } else { State::Failed(why) };
     }
     if let Some(("False", why)) = condition(object, "Progressing")
-        && why.starts_with("ProgressDeadlineExceeded")
+        && condition_reason(object, "Progressing") == Some("ProgressDeadlineExceeded")
     {
         return State::Failed(why);
     }

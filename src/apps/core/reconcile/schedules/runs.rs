@@ -72,7 +72,7 @@ pub(super) fn observe(pass: &Pass<'_>, process: &str, status: &mut ScheduleStatu
     let run = ScheduledRun { ended_at, ..begun(job) };
     let release = pass.release(run.release);
     let quote = |text: &str| release.and_then(|release| masking::clean(pass, release, text)).unwrap_or_default();
-    let run = concluded(run, end.failure.as_deref(), &pods, process, &quote);
+    let run = concluded(run, &end, &pods, process, &quote);
     if run.result == Some(RunResult::Succeeded) && run.started_at >= status.last_skipped_at {
         status.skipped = 0;
     }
@@ -91,10 +91,10 @@ fn begun(job: &Job) -> ScheduledRun {
     }
 }
 
-/// `failure` is what its Job says, and `quote` makes the runtime's words fit for a status.
+/// `end` is how its Job ended, and `quote` makes the runtime's words fit for a status.
 fn concluded(
     run: ScheduledRun,
-    failure: Option<&str>,
+    end: &job::End,
     pods: &[&Pod],
     container: &str,
     quote: &dyn Fn(&str) -> String,
@@ -102,13 +102,13 @@ fn concluded(
     let exit = job::last_exit(pods, container);
     let of_pod = pods.iter().find_map(|pod| pod.status.as_ref()?.reason.as_deref());
     let mut not_started = None;
-    let (result, message) = match (failure, run.result, exit) {
+    let (result, message) = match (end.failure.as_deref(), run.result, exit) {
         (None, ..) => (RunResult::Succeeded, "succeeded".to_owned()),
         (_, Some(RunResult::Stopped), _) => (RunResult::Stopped, "was stopped".into()),
         (_, Some(RunResult::Replaced), _) => (RunResult::Replaced, "was replaced by a release".into()),
         _ if of_pod == Some(LATE) => (RunResult::TimedOut, "timed out".into()),
         // The Job's deadline is the later one, so no node has had its pod for all that time.
-        (Some(why), ..) if why.starts_with(LATE) => {
+        _ if end.has_timed_out => {
             not_started = Some(NotStarted::Unscheduled);
             (RunResult::TimedOut, "timed out, and may have lacked a node or a quota".into())
         }
@@ -131,7 +131,7 @@ fn concluded(
             (RunResult::Failed, over_limit.map_or_else(lost, |exit| exit.message))
         }
     };
-    let exit_code = if failure.is_none() { Some(0) } else { exit.map(|exit| exit.exit_code) };
+    let exit_code = if end.failure.is_none() { Some(0) } else { exit.map(|exit| exit.exit_code) };
     ScheduledRun { result: Some(result), exit_code, not_started, message: Some(message), ..run }
 }
 
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn the_end_of_a_scheduled_run_is_told_by_its_cause() {
-        let told = |ended_as, failure, reason: Option<&str>, exit: Value| {
+        let told = |ended_as, failure: Option<&str>, reason: Option<&str>, exit: Value| {
             let container = json!({
                 "name": "report", "image": "", "imageID": "", "ready": false, "restartCount": 0,
                 "state": {"terminated": exit},
@@ -151,7 +151,8 @@ mod tests {
             let pod = json!({"metadata": {}, "status": {"reason": reason, "containerStatuses": [container]}});
             let run = ScheduledRun { result: ended_as, ..ScheduledRun::default() };
             let quote = |text: &str| text.replace("hunter2", "***");
-            let run = concluded(run, failure, &[&json::from_value(&pod).unwrap()], "report", &quote);
+            let end = job::End { at: None, failure: failure.map(str::to_owned), has_timed_out: failure == Some(LATE) };
+            let run = concluded(run, &end, &[&json::from_value(&pod).unwrap()], "report", &quote);
             let not_started = run.not_started.map(|why| format!(" ({why:?})")).unwrap_or_default();
             format!("{:?}{not_started}: {}", run.result.unwrap(), run.message.unwrap())
         };

@@ -45,10 +45,33 @@ pub(crate) async fn set_exposure(ctx: &Context, exposure: Exposure, wait: bool) 
 async fn until_routed(ctx: &Context, app: &App) -> Outcome {
     let status = observed(ctx, app).await?.status.unwrap_or_default();
     let (reason, message) = ready(&status.conditions);
-    // A refused write of an unknown kind may be the Ingress.
     let refused_kind = status.subject.and_then(|subject| subject.kind);
-    if !refused_kind.map_or(reason == "WriteRefused", |kind| kind == "Ingress") {
+    if !is_route_refused(reason, refused_kind.as_deref()) {
         return Ok(());
     }
     Err(because(Reason::Refused, format!("the change is saved in the App, but its route has not changed: {message}")))
+}
+
+/// Whether a refused write concerns the route, given the reason of `Ready` and the kind of the refused object.
+/// A refused write of an unknown kind may be the Ingress, so it counts.
+fn is_route_refused(reason: &str, refused_kind: Option<&str>) -> bool {
+    refused_kind.map_or(reason == "WriteRefused", |kind| kind == "Ingress")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_route_refused;
+
+    #[test]
+    fn a_refused_write_concerns_the_route_unless_it_names_another_kind() {
+        for (reason, kind, want) in [
+            ("WriteRefused", Some("Ingress"), true),
+            ("QuotaExceeded", Some("Ingress"), true),
+            ("WriteRefused", Some("Deployment"), false),
+            ("WriteRefused", None, true),
+            ("Running", None, false),
+        ] {
+            assert_eq!(is_route_refused(reason, kind), want, "{reason}, {kind:?}");
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! The lines of the streams of apps. Pure.
+//! The line types of the NDJSON streams that the apps API sends. Pure.
 
 use bko_api::Problem;
 use k8s_openapi::jiff::Timestamp;

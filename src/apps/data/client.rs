@@ -1,4 +1,4 @@
-//! The calls about add-ons and volumes that several verbs share. A wait polls, so that no call is open for minutes. Shell.
+//! The API calls for add-ons and volumes that several verbs share. Waits poll, so that no call stays open long. Shell.
 
 mod backups;
 
@@ -18,11 +18,11 @@ use crate::data::ops::addons::spec::NewResource;
 use crate::data::ops::objects::absent;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
 
-/// What one look at an add-on has shown.
-enum Look<T> {
+/// The result of polling a volume or an add-on once.
+enum PollResult<T> {
     Done(T),
     Waiting(String),
-    /// Data is being copied, which takes as long as it needs.
+    /// Data is being copied. This time does not count toward the timeout.
     Working(String),
 }
 
@@ -42,15 +42,15 @@ impl Backend {
         self.reported(self.call(CREATE_RESOURCE, &[]).json(&body)).await
     }
 
-    /// Waits until an add-on is ready. It fails as soon as the add-on does.
+    /// Waits until an add-on is ready. Returns an error as soon as the add-on fails.
     pub async fn until_ready(&self, kind: AddonKind, name: &str, limit: Duration) -> Outcome<Resource> {
         let look = |addon: Option<Resource>| {
             let addon = addon.ok_or_else(|| absent(kind.into(), name))?;
             match addon.phase.as_str() {
-                "Ready" => Ok(Look::Done(addon)),
-                "Restoring" => Ok(Look::Working(addon.message)),
+                "Ready" => Ok(PollResult::Done(addon)),
+                "Restoring" => Ok(PollResult::Working(addon.message)),
                 // CloudNativePG says so until it has looked at the larger disk.
-                "Failed" if addon.reason == "DiskFull" => Ok(Look::Waiting(addon.message)),
+                "Failed" if addon.reason == "DiskFull" => Ok(PollResult::Waiting(addon.message)),
                 "Failed" | "Deleting" => {
                     let verb = kind.verb();
                     let hint = format!(
@@ -59,7 +59,7 @@ impl Backend {
                     );
                     Err(failed(format!("{kind} {name}: {}: {}", addon.reason, addon.message)).hint(hint))
                 }
-                _ => Ok(Look::Waiting(addon.message)),
+                _ => Ok(PollResult::Waiting(addon.message)),
             }
         };
         self.watch(kind, name, limit, look).await
@@ -71,22 +71,24 @@ impl Backend {
             let addon = addon.ok_or_else(|| absent(Postgres.into(), name))?;
             let status = addon.status_as();
             let Some((stage, message)) = upgrade::progress(&status, request) else {
-                return Ok(Look::Waiting("waiting for the controller".into()));
+                return Ok(PollResult::Waiting("waiting for the controller".into()));
             };
             match (stage, addon.phase.as_str()) {
-                _ if !stage.has_ended() => Ok(Look::Working(message.into())),
-                (_, "Pending") => Ok(Look::Waiting(addon.message)),
+                _ if !stage.has_ended() => Ok(PollResult::Working(message.into())),
+                (_, "Pending") => Ok(PollResult::Waiting(addon.message)),
                 (Stage::Failed, _) => Err(failed(format!("Postgres {name}: {message}"))),
-                (_, "Ready") => Ok(Look::Done(addon)),
+                (_, "Ready") => Ok(PollResult::Done(addon)),
                 _ => Err(failed(format!("Postgres {name} is {}: {}", addon.phase, addon.message)).hint(message)),
             }
         };
         self.watch(Postgres, name, limit, look).await
     }
 
-    /// Waits until it is gone.
+    /// Waits until an add-on no longer exists.
     pub async fn until_gone(&self, kind: AddonKind, name: &str, limit: Duration) -> Outcome {
-        let look = |addon: Option<Resource>| Ok(addon.map_or(Look::Done(()), |addon| Look::Waiting(addon.message)));
+        let look = |addon: Option<Resource>| {
+            Ok(addon.map_or(PollResult::Done(()), |addon| PollResult::Waiting(addon.message)))
+        };
         self.watch(kind, name, limit, look).await
     }
 
@@ -95,47 +97,51 @@ impl Backend {
         kind: AddonKind,
         name: &str,
         limit: Duration,
-        look: impl Fn(Option<Resource>) -> Outcome<Look<T>>,
+        look: impl Fn(Option<Resource>) -> Outcome<PollResult<T>>,
     ) -> Outcome<T> {
         self.watch_by((kind.into(), name, "info"), limit, || self.addon(kind, name), look).await
     }
 
-    /// Looks again and again, and reports what is new. `more` is the verb that says more.
+    /// Polls with `read` until `look` returns `Done`, and reports each new message. `details_verb` is the verb that the
+    /// hint suggests after a timeout.
     async fn watch_by<S, T, F: Future<Output = Outcome<S>>>(
         &self,
-        (kind, name, more): (DataKind, &str, &str),
+        (kind, name, details_verb): (DataKind, &str, &str),
         limit: Duration,
         read: impl Fn() -> F,
-        look: impl Fn(Option<S>) -> Outcome<Look<T>>,
+        look: impl Fn(Option<S>) -> Outcome<PollResult<T>>,
     ) -> Outcome<T> {
-        let (mut since, mut told) = (instant(), String::new());
+        let (mut since, mut last_reported) = (instant(), String::new());
         loop {
             let seen = match read().await {
                 Ok(found) => look(Some(found))?,
                 Err(failure) if reason(&failure) == Some(Reason::NotFound) => look(None)?,
                 // Minutes may pass, so a server that is away for a moment ends nothing.
                 Err(failure) if is_temporary(&failure) => {
-                    Look::Waiting(failure.error.map(|error| error.to_string()).unwrap_or_default())
+                    PollResult::Waiting(failure.error.map(|error| error.to_string()).unwrap_or_default())
                 }
                 Err(failure) => return Err(failure),
             };
-            let now = match seen {
-                Look::Done(value) => return Ok(value),
-                Look::Waiting(now) => now,
-                Look::Working(now) => {
+            let message = match seen {
+                PollResult::Done(value) => return Ok(value),
+                PollResult::Waiting(message) => message,
+                PollResult::Working(message) => {
                     since = instant();
-                    now
+                    message
                 }
             };
             if since.elapsed() > limit {
-                let failure = not_ready(format!("still waiting for {kind} {name} after {} s: {now}", limit.as_secs()));
-                let hint =
-                    format!("the controller keeps working on it; see `bko-install app {} {more} {name}`", kind.verb());
+                let failure =
+                    not_ready(format!("still waiting for {kind} {name} after {} s: {message}", limit.as_secs()));
+                let hint = format!(
+                    "the controller keeps working on it; see `bko-install app {} {details_verb} {name}`",
+                    kind.verb()
+                );
                 return Err(failure.hint(hint));
             }
-            if now != told {
-                self.emit(Event::Step(format!("{kind} {name}: {now}")));
-                told = now;
+            if message != last_reported {
+                self.emit(Event::Step(format!("{kind} {name}: {message}")));
+                last_reported = message;
             }
             tokio::time::sleep(2 * POLL_INTERVAL).await;
         }

@@ -27,18 +27,18 @@ use crate::deploy::ops::order::{Order, Submitted};
 use crate::ops::{Outcome, failed};
 
 impl Backend {
-    /// Fails as the deploy would, and writes nothing.
+    /// Validates a deploy without writing anything. Fails with the error that the deploy would have.
     pub async fn check(&self, deploy: &Deploy) -> Outcome<Checked> {
         self.call(CHECK_DEPLOY, &[]).query(&query(deploy)).json(&Deployment::new(deploy, None)).send().await
     }
 
-    /// Uploads the rest of a file, which has so many bytes, as it is read.
+    /// Streams a source archive from the file's current position. `bytes` is the length of the upload.
     pub async fn upload(&self, sha256: &str, bytes: u64, file: File) -> Outcome {
         let chunks = ReaderStream::with_capacity(tokio::fs::File::from(file), 256 << 10).boxed();
         self.call(PUT_SOURCE, &[sha256]).upload(bytes, chunks).send().await.map(drop)
     }
 
-    /// Writes a request, with a note for its release. What no endpoint takes needs a kubeconfig.
+    /// Submits a request, with a note for its release. A request that no endpoint accepts needs a kubeconfig.
     pub async fn submit(&self, order: Order, note: Option<String>) -> Outcome<Submitted> {
         if let Self::Cluster(ctx) = self
             && may_exceed_the_api(&order)
@@ -81,7 +81,8 @@ impl Backend {
         self.reported(call).await
     }
 
-    /// Reports the progress of a request until it has ended. `advice` is kept at what somebody who stops following can do next.
+    /// Reports the progress of a request until it has ended. Keeps `advice` up to date with what a user who stops
+    /// following can do next.
     pub async fn follow(&self, submitted: &Submitted, advice: &mut String) -> Outcome<Report> {
         *advice = format!("check the progress with `bko-install app info -a {}`", self.name());
         let mut follower = Follower::new(self, true);
@@ -112,7 +113,7 @@ impl Backend {
         self.reported(call).await
     }
 
-    /// Asks for code and data as they were before the command or the new image of this release.
+    /// Requests a rollback of code and data to their state before this release's command or new image.
     pub(crate) async fn roll_back_data(
         &self,
         release: u32,
@@ -133,8 +134,8 @@ fn query(deploy: &Deploy) -> DeployQuery {
     DeployQuery { settings_from_source: deploy.settings_from_source }
 }
 
-/// An archive at an address of its own, or config vars that fit into their Secret and, with the escapes of JSON and a
-/// note, perhaps not into a body.
+/// Whether the API may be unable to accept an order: a source archive with its own URL, or config vars that fit into
+/// their Secret but, with JSON escapes and a note, may exceed the limit of a request body.
 fn may_exceed_the_api(order: &Order) -> bool {
     match order {
         Order::Deploy(deploy) => deploy.source.iter().flat_map(|source| &source.blob).any(|blob| blob.url.is_some()),

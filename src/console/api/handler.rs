@@ -187,11 +187,13 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Outcome<T> {
 
 pub(crate) fn typed<T: DeserializeOwned>(value: serde_json::Value) -> Outcome<T> {
     serde_path_to_error::deserialize(value).map_err(|error| {
-        let said = error.inner().to_string();
+        let message = error.inner().to_string();
         // Such a message quotes the value, which may be a password.
-        let quotes = ["invalid type", "invalid value", "unknown variant"].iter().any(|start| said.starts_with(start));
-        let wanted = said.rsplit_once(", expected ").filter(|_| quotes).map(|(_, wanted)| format!("expected {wanted}"));
-        Problem::new(Reason::Invalid, format!("{}: {}", error.path(), wanted.unwrap_or(said)))
+        let quotes =
+            ["invalid type", "invalid value", "unknown variant"].iter().any(|start| message.starts_with(start));
+        let wanted =
+            message.rsplit_once(", expected ").filter(|_| quotes).map(|(_, wanted)| format!("expected {wanted}"));
+        Problem::new(Reason::Invalid, format!("{}: {}", error.path(), wanted.unwrap_or(message)))
     })
 }
 

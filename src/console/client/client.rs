@@ -20,12 +20,13 @@ use crate::error::{cut, failed, failure, foreign, is_temporary, reason, silent, 
 use crate::{Outcome, Request, Session, Transport, lines};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between the attempts of a read. They outlast the replacement of one replica.
-const PAUSES: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1800)];
-/// In bytes.
-const LONGEST_ANSWER: usize = 64 << 20;
-const LONGEST_PROBLEM: usize = 1 << 20;
-const LONGEST_TOKEN: usize = 4096;
+/// The delays between the attempts of a read. Together they outlast the replacement of one replica.
+const RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1800)];
+/// The largest JSON response that is accepted.
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+const MAX_PROBLEM_BYTES: usize = 1 << 20;
+const MAX_TOKEN_BYTES: usize = 4096;
 
 /// A console, and the credential for it. It is not `Debug`, so that the credential reaches no log.
 #[derive(Clone)]
@@ -33,15 +34,15 @@ pub struct Client {
     http: reqwest::Client,
     address: Address,
     token: Option<String>,
-    /// The hint of a 401.
+    /// The hint that is shown for a 401 response.
     sign_in: String,
 }
 
 impl Client {
-    /// One without a credential. It also trusts `authorities`, which are PEM and may be empty.
+    /// Creates a client without a credential. It also trusts `authorities`, which are PEM and may be empty.
     ///
     /// # Errors
-    /// When those are no certificates.
+    /// When `authorities` are not valid certificates.
     pub fn new(address: Address, authorities: &[u8]) -> Outcome<Self> {
         // What is meant for this machine does not leave it, whatever a proxy or a resolver would do.
         let proxy = if address.is_loopback() { Proxy::Never } else { Proxy::FromEnvironment };
@@ -57,11 +58,11 @@ impl Client {
     /// This client with a credential.
     ///
     /// # Errors
-    /// When no token looks like that.
+    /// When the token is empty, too long, or has characters other than visible ASCII.
     pub(crate) fn with_token(self, token: &str) -> Outcome<Self> {
         let token = token.trim();
-        if !(1..=LONGEST_TOKEN).contains(&token.len()) || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(usage(format!("the token must be 1 to {LONGEST_TOKEN} ASCII characters without spaces")));
+        if !(1..=MAX_TOKEN_BYTES).contains(&token.len()) || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(usage(format!("the token must be 1 to {MAX_TOKEN_BYTES} ASCII characters without spaces")));
         }
         Ok(Self { token: Some(token.into()), ..self })
     }
@@ -91,7 +92,7 @@ impl Client {
         Ok(HttpRequest { client: self, http, is_read, timeout })
     }
 
-    /// A success of this type of content, or without one the upgrade to a WebSocket.
+    /// Sends a request, and expects a success with the content type `wanted`, or a WebSocket upgrade if that is `None`.
     async fn exchange(&self, http: RequestBuilder, wanted: Option<&str>) -> Outcome<Response> {
         let mut response = http.send().await.map_err(|error| unreached(&self.address, &error))?;
         let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
@@ -100,7 +101,7 @@ impl Client {
         if wanted.map_or(is_upgrade, |wanted| status.is_success() && kind.starts_with(wanted)) {
             return Ok(response);
         }
-        let body = read_bounded(&mut response, LONGEST_PROBLEM).await.unwrap_or_default();
+        let body = read_bounded(&mut response, MAX_PROBLEM_BYTES).await.unwrap_or_default();
         let problem = bko_base::json::from_slice(&body).ok().filter(|_| status.as_u16() >= 400);
         let problem = problem.ok_or_else(|| foreign(&self.address, status, &kind))?;
         // A console that does not check versions itself reports only the path or field that it does not know.
@@ -117,9 +118,12 @@ impl Client {
 
     async fn json<T: DeserializeOwned>(&self, http: RequestBuilder) -> Outcome<T> {
         let mut response = self.exchange(http, Some("application/json")).await?;
-        let body = read_bounded(&mut response, LONGEST_ANSWER).await.map_err(|_| cut(&self.address))?;
-        if body.len() > LONGEST_ANSWER {
-            return Err(failed(format!("the response from {} is larger than {LONGEST_ANSWER} bytes", self.address)));
+        let body = read_bounded(&mut response, MAX_RESPONSE_BYTES).await.map_err(|_| cut(&self.address))?;
+        if body.len() > MAX_RESPONSE_BYTES {
+            return Err(failed(format!(
+                "the response from {} is larger than {MAX_RESPONSE_BYTES} bytes",
+                self.address
+            )));
         }
         bko_base::json::from_slice(&body).map_err(|error| unreadable(&self.address, &error))
     }
@@ -129,7 +133,7 @@ impl Client {
 pub(crate) struct HttpRequest<'a> {
     client: &'a Client,
     http: RequestBuilder,
-    /// Only a read is tried again.
+    /// Whether the method is safe. Only such requests are retried.
     is_read: bool,
     timeout: Duration,
 }
@@ -139,13 +143,14 @@ impl HttpRequest<'_> {
         Self { http: change(self.http), ..self }
     }
 
-    /// Sends it, and reads an answer of JSON.
+    /// Sends the request, and reads a JSON response.
     pub(crate) async fn send<T: DeserializeOwned>(self) -> Outcome<T> {
         let client = self.client;
         self.attempts(|http| client.json(http)).await
     }
 
-    /// Sends it, and reads an answer of NDJSON. A stream that is cut ends with a failure that [`is_temporary`].
+    /// Sends the request, and reads an NDJSON response. An interrupted stream ends with a failure that
+    /// [`is_temporary`].
     pub(crate) async fn lines<T: DeserializeOwned + Send + 'static>(self) -> Outcome<BoxStream<'static, Outcome<T>>> {
         let client = self.client;
         let response = self.attempts(|http| client.exchange(http, Some("application/x-ndjson"))).await?;
@@ -154,7 +159,7 @@ impl HttpRequest<'_> {
         Ok(lines::items(client.address.clone(), chunks.boxed()).fuse().boxed())
     }
 
-    /// Sends it as the handshake of a WebSocket.
+    /// Sends the request as a WebSocket handshake.
     pub(crate) async fn connect<T>(self) -> Outcome<Session<T>> {
         let client = self.client;
         let request = self.with(|http| {
@@ -170,7 +175,7 @@ impl HttpRequest<'_> {
     async fn attempts<T, F: Future<Output = Outcome<T>>>(self, attempt: impl Fn(RequestBuilder) -> F) -> Outcome<T> {
         let (http, address, timeout) = (self.http, &self.client.address, self.timeout);
         let timed = |http| tokio::time::timeout(timeout, attempt(http));
-        for pause in PAUSES {
+        for pause in RETRY_DELAYS {
             let Some(copy) = http.try_clone().filter(|_| self.is_read) else { break };
             match timed(copy).await.map_err(|_| silent(address))? {
                 Err(failure) if is_temporary(&failure) => {}

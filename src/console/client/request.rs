@@ -1,6 +1,6 @@
 //! Calls an operation, at a console or inside this process. IO: HTTP, or what the handler does.
 //!
-//! Method and path come from the operation's declaration, so the two transports differ only in who is let in.
+//! Method and path come from the operation's declaration, so the two transports differ only in authorization.
 
 use std::any::Any;
 use std::io;
@@ -27,7 +27,7 @@ use crate::error::{failed, failure, usage};
 use crate::{Client, Outcome, Session, lines};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longer than a change waits for its controller, or for an earlier namespace to be deleted.
+/// The timeout of a slow call. It exceeds a change's wait for its controller, or for an earlier namespace's deletion.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(420);
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 
@@ -157,7 +157,8 @@ impl<T: DeserializeOwned + Send + 'static> Request<(), (), Lines<T>> {
         match self.transport {
             Transport::Http(client) => self.parts.http(&client)?.lines().await,
             Transport::InProcess(endpoints, state) => {
-                let chunks = self.parts.handle(endpoints, state).await?.into_body().into_data_stream().map_err(broken);
+                let chunks =
+                    self.parts.handle(endpoints, state).await?.into_body().into_data_stream().map_err(stream_failure);
                 Ok(lines::items("this process", chunks).fuse().boxed())
             }
         }
@@ -168,7 +169,7 @@ impl<B: Serialize, T: DeserializeOwned> Request<(), B, WebSocket<T>> {
     /// Opens the socket, with its first message.
     ///
     /// # Errors
-    /// Why the call is not let in. What the handler refuses comes from [`Session::next`].
+    /// Why the connection was rejected. Errors of the handler come from [`Session::next`].
     pub async fn connect(self, start: &B) -> Outcome<Session<T>> {
         let session = match self.transport {
             Transport::Http(client) => self.parts.http(&client)?.connect().await?,
@@ -237,10 +238,11 @@ impl Parts {
     }
 }
 
-/// A stream of this process may end with the problem itself, which unlike its JSON has an exit code of its own.
-fn broken(error: axum::Error) -> Failure {
-    let broken = Failure::from(error);
-    broken.cause().cloned().map_or(broken, |problem: Problem| failure(problem))
+/// Converts the error of an in-process stream. It may wrap a `Problem`, which keeps the exit code that its JSON form
+/// lacks.
+fn stream_failure(error: axum::Error) -> Failure {
+    let wrapper = Failure::from(error);
+    wrapper.cause().cloned().map_or(wrapper, |problem: Problem| failure(problem))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Add-ons, their backups, and bindings. None of these waits: a client asks for the add-on until it is ready.
+//! The endpoints for add-ons, their backups, and bindings. None waits: a client polls the add-on until it is ready.
 
 use bko_api::need::{DEVELOPER, VIEWER};
 use bko_api::{Call, Endpoint, Operation, Reason, Right};
@@ -121,7 +121,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// The add-on of the path.
+/// The kind and the name of the add-on in the request's path.
 pub(crate) fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
     let kind = call.parameter("kind").parse().map_err(|why| because(Reason::NotFound, format!("kind: {why}")))?;
     Ok((kind, call.parameter("name")))

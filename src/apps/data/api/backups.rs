@@ -1,4 +1,4 @@
-//! Whether data is safe, and the backups of volumes, buckets and key-value stores. Only a fetch waits.
+//! The endpoints for data safety, and for the backups of volumes, buckets and key-value stores. Only a fetch waits.
 
 use bko_api::need::{DEVELOPER, SIGNED_IN, VIEWER};
 use bko_api::socket::Socket;
@@ -62,16 +62,16 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// The volume or the add-on of the path.
-fn any(call: &Call) -> Outcome<(DataKind, &str)> {
+/// The kind and the name of the volume or add-on in the request's path.
+fn data_in_path(call: &Call) -> Outcome<(DataKind, &str)> {
     let unknown =
         || because(Reason::NotFound, format!("kind: expected one of {}", DataKind::ALL.map(DataKind::name).join(", ")));
     Ok((DataKind::named(call.parameter("kind")).ok_or_else(unknown)?, call.parameter("name")))
 }
 
-/// The volume or the add-on of the path, unless it is a database.
+/// The kind and the name of the volume or add-on in the request's path. Fails for a database.
 fn named(call: &Call) -> Outcome<(DataKind, &str)> {
-    match any(call)? {
+    match data_in_path(call)? {
         (kind, _) if kind.is_database() => {
             Err(because(Reason::NotFound, format!("{kind} backups are under the path `resources`")))
         }
@@ -133,6 +133,6 @@ async fn file(call: Call, start: Fetch, mut socket: Socket) -> Outcome<NoDetails
 }
 
 async fn accept_empty(call: Call) -> Outcome<NoDetails> {
-    let (kind, name) = any(&call)?;
+    let (kind, name) = data_in_path(&call)?;
     lost::accept_empty(&open(&call, drop).await?, kind, name).await.map(|()| NoDetails {})
 }

@@ -1,4 +1,5 @@
-//! The clients, dumps and tunnels of add-ons. Each enters only a pod that it finds in the project of its path.
+//! The WebSocket endpoints for the clients, dumps and tunnels of add-ons. Each connects only to a pod of the project in
+//! the request's path.
 
 use bko_api::need::DEVELOPER;
 use bko_api::socket::Socket;
@@ -96,14 +97,14 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// The add-on of the path, if it has a server.
-fn served(call: &Call) -> Outcome<(AddonKind, &str)> {
+/// The kind and the name of the add-on in the request's path. Fails if that kind has no server.
+fn addon_with_server(call: &Call) -> Outcome<(AddonKind, &str)> {
     let (kind, name) = named(call)?;
     server::endpoint(kind).map(|_| (kind, name))
 }
 
 async fn server(call: &Call, socket: &Socket) -> Outcome<(Context, Server)> {
-    let ((kind, name), ctx) = (served(call)?, project(call, socket).await?);
+    let ((kind, name), ctx) = (addon_with_server(call)?, project(call, socket).await?);
     let server = Server::of(&ctx, kind, name).await?;
     Ok((ctx, server))
 }
@@ -158,6 +159,6 @@ async fn to_addon(call: Call, _: NoDetails, mut socket: Socket) -> Outcome<NoDet
 }
 
 async fn login(call: Call) -> Outcome<AddonLogin> {
-    let (kind, name) = served(&call)?;
+    let (kind, name) = addon_with_server(&call)?;
     Ok(AddonLogin { url: server::url(&open(&call, drop).await?, kind, name).await? })
 }

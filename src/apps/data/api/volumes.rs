@@ -1,4 +1,4 @@
-//! Volumes. None of these operations makes a release.
+//! The endpoints for volumes. None of them creates a release.
 
 use bko_api::need::{DEVELOPER, VIEWER};
 use bko_api::{Call, Endpoint, Operation};

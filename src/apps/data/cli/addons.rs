@@ -172,7 +172,7 @@ impl WaitArgs {
         let old = if sets_browsers || sets_version { Some(app.addon(kind, name).await?) } else { None };
         let new = app.call(UPDATE_RESOURCE, &[kind.name(), name]).json(&change).send().await?;
         let stored = old.as_ref().filter(|_| sets_version);
-        if let Some(warning) = stored.and_then(|old| older_store(name, &old.spec_as(), &new.spec_as())) {
+        if let Some(warning) = stored.and_then(|old| downgrade_warning(name, &old.spec_as(), &new.spec_as())) {
             cli.say(&format!("warning: {warning}"));
         }
         let old = old.filter(|old| sets_browsers && old.attached);
@@ -191,8 +191,8 @@ impl WaitArgs {
     }
 }
 
-/// The warning for a store with a disk that goes to an older version. It is not refused: the file stays as it is.
-fn older_store(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
+/// The warning for downgrading a persistent Redis. The downgrade is allowed, since it leaves the data file unchanged.
+fn downgrade_warning(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
     let (from, to) = (version(old).parse::<u32>().ok()?, version(new).parse::<u32>().ok()?);
     (old.persistent && to < from).then(|| {
         format!(
@@ -203,7 +203,7 @@ fn older_store(name: &str, old: &RedisSpec, new: &RedisSpec) -> Option<String> {
 }
 
 impl ClientArgs {
-    /// Returns the client's exit code.
+    /// Runs the add-on's client program, and returns its exit code.
     async fn run(self, cli: &Cli, kind: AddonKind) -> Outcome<u8> {
         let call = cli.open().await?.call(OPEN_CLIENT, &[kind.name(), &self.name]);
         let start =
@@ -217,30 +217,30 @@ impl BindingArgs {
     pub(crate) async fn attach(self, cli: &Cli, prefix: Option<String>, replace: Option<String>) -> Outcome {
         let app = &cli.open().await?;
         let (kind, name) = (kind_of(app, &self.name, self.kind, "exists", Resource::exists).await?, self.name.clone());
-        let (said, order) = match replace {
+        let (message, order) = match replace {
             Some(old) => (
                 format!("Attached {kind} {name} in place of {old}, {}", switch::KEPT),
                 Order::Replace { kind, name, old },
             ),
             None => (format!("Attached {kind} {name}"), Order::Attach(kind, name, prefix)),
         };
-        self.submit(cli, app, order, said).await
+        self.submit(cli, app, order, message).await
     }
 
     pub(crate) async fn detach(self, cli: &Cli) -> Outcome {
         let app = &cli.open().await?;
         let kind = kind_of(app, &self.name, self.kind, "is attached", |one| one.attached).await?;
-        let said = format!("Detached {kind} {}. The add-on keeps running, and keeps its data", self.name);
-        self.submit(cli, app, Order::Detach(kind, self.name.clone()), said).await
+        let message = format!("Detached {kind} {}. The add-on keeps running, and keeps its data", self.name);
+        self.submit(cli, app, Order::Detach(kind, self.name.clone()), message).await
     }
 
-    async fn submit(&self, cli: &Cli, app: &Backend, order: Order, said: String) -> Outcome {
-        let said = disagreement::after(app, &order, said);
-        self.change.submit(cli, app, order, instant(), Some(&said)).await
+    async fn submit(&self, cli: &Cli, app: &Backend, order: Order, message: String) -> Outcome {
+        let message = disagreement::after(app, &order, message);
+        self.change.submit(cli, app, order, instant(), Some(&message)).await
     }
 }
 
-/// The kind that was given, or else that of the one add-on of this name that fits.
+/// Returns the `given` kind, or else the kind of the only add-on with this name for which `fits` is true.
 pub(crate) async fn kind_of(
     app: &Backend,
     name: &str,
@@ -283,7 +283,7 @@ mod tests {
     fn only_an_older_version_on_a_disk_is_warned_of() {
         let warning = |persistent, from: &str, to: Option<&str>| {
             let old = RedisSpec { persistent, version: Some(from.into()), ..RedisSpec::default() };
-            older_store("queue", &old, &RedisSpec { version: to.map(Into::into), ..old.clone() })
+            downgrade_warning("queue", &old, &RedisSpec { version: to.map(Into::into), ..old.clone() })
         };
         assert!(warning(true, "9", Some("8")).unwrap().ends_with("`bko-install app redis update queue --version 9`"));
         assert!(warning(true, "10", None).unwrap().starts_with("version 8 may be unable to read data stored by 10"));

@@ -71,7 +71,7 @@ pub(crate) struct BackupFlags {
 }
 
 impl BackupFlags {
-    /// `None` if no flag is given.
+    /// The backup settings that the flags specify, or `None` if no flag is given.
     pub(crate) fn settings(&self) -> Option<BackupSettings> {
         let enabled = (self.backups || self.no_backups).then_some(self.backups);
         let settings = BackupSettings { enabled, schedule: self.schedule.clone(), retention: self.retention.clone() };

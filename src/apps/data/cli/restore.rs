@@ -67,7 +67,7 @@ pub(crate) struct SwitchArgs {
     wait: WaitArgs,
 }
 
-/// Words the help of the shared arguments for a database. `to` is the help of `--to`.
+/// Adapts the help text of the shared arguments to a database. `to` is the help text of `--to`.
 pub(super) fn database_help(to: &'static str) -> impl FnMut(Arg) -> Arg {
     move |arg| match arg.get_id().as_str() {
         "name" => arg.help("The database that was backed up. It may have been deleted since"),
@@ -93,7 +93,7 @@ impl DatabaseArgs {
 }
 
 impl RestoreArgs {
-    /// `engine` and `version` choose the server of a Redis.
+    /// Restores a volume, a bucket or a Redis. `engine` and `version` choose the server of a Redis.
     pub(super) async fn run(
         self,
         cli: &Cli,

@@ -6,7 +6,7 @@ use bko_apps_core::api::{BACKUPS, DataStatus, DatabaseBackup};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 
-use super::Look;
+use super::PollResult;
 use crate::api::Backend;
 use crate::data::api::addons::{BACK_UP_DATABASE, BackupRequest, LIST_DATABASE_BACKUPS, RESTORE_DATABASE};
 use crate::data::api::backups::{BACK_UP_DATA, GET_DATA, LIST_DATA_BACKUPS};
@@ -21,7 +21,7 @@ pub(crate) struct BackupState {
     phase: String,
     message: String,
     backups: Vec<DatabaseBackup>,
-    /// What is wrong with its backups, or else when they are taken.
+    /// What is wrong with the object's backups, or else when they are taken.
     pub(crate) note: Option<String>,
     /// Why the list of backups may be out of date.
     pub(crate) warning: Option<String>,
@@ -75,9 +75,12 @@ impl Backend {
                 None => format!("backup {} is running", one.name),
             });
             match backups.into_iter().find(|one| one.request.as_deref() == Some(request) && one.phase != "Running") {
-                Some(backup) => Ok(Look::Done(backup)),
+                Some(backup) => Ok(PollResult::Done(backup)),
                 None if phase == "Failed" => Err(failed(format!("{kind} {name} failed: {message}"))),
-                None => Ok(running.map_or(Look::Waiting("the backup has not started yet".into()), Look::Working)),
+                None => {
+                    Ok(running
+                        .map_or(PollResult::Waiting("the backup has not started yet".into()), PollResult::Working))
+                }
             }
         };
         self.watch_by((kind, name, "backups"), limit, || self.backup_state(kind, name), look).await
@@ -88,13 +91,13 @@ impl Backend {
         self.call(RESTORE_DATABASE, &[kind.name(), from]).json(&restore).send().await
     }
 
-    /// Waits until a volume, a bucket or a Redis holds its backup. It fails as soon as the restore does.
+    /// Waits until a volume, a bucket or a Redis is restored. Returns an error as soon as the restore fails.
     pub(crate) async fn until_restored(&self, kind: DataKind, name: &str, limit: Duration) -> Outcome<Data> {
         let look = |data: Option<Data>| {
             let data = data.ok_or_else(|| absent(kind, name))?;
             match data.phase.as_str() {
-                "Ready" | "Bound" if data.restored.is_some() => Ok(Look::Done(data)),
-                "Restoring" => Ok(Look::Working(data.message)),
+                "Ready" | "Bound" if data.restored.is_some() => Ok(PollResult::Done(data)),
+                "Restoring" => Ok(PollResult::Working(data.message)),
                 "Failed" | "Deleting" => {
                     let hint = format!(
                         "the restore is retried automatically; to give up, run `bko-install app {} delete {name}`",
@@ -102,7 +105,7 @@ impl Backend {
                     );
                     Err(failed(format!("{kind} {name}: {}", data.message)).hint(hint))
                 }
-                _ => Ok(Look::Waiting("the restore has not started yet".into())),
+                _ => Ok(PollResult::Waiting("the restore has not started yet".into())),
             }
         };
         self.watch_by((kind, name, "backups"), limit, || self.data(kind, name), look).await

@@ -23,8 +23,8 @@ use kube::core::ObjectMeta;
 
 use crate::context::Context;
 
-/// Decides with the Jobs that there are. What the namespace of backups refuses fails a backup, and not its database.
-/// `original` is what [`Jobs::source`] holds.
+/// Reads a database's backup Jobs, and calls `decide` with them. A request that is refused in the backup namespace
+/// fails the backup, not the database. `original` becomes [`Jobs::source`].
 pub(crate) async fn plan(
     context: &Context,
     database: &BackupSource,
@@ -51,7 +51,7 @@ pub(crate) async fn plan(
     Ok(decide(&jobs))
 }
 
-/// Whether the same request would fail again.
+/// Whether an error is permanent, so that the same request would fail again.
 pub(crate) fn is_refusal(error: &Error) -> bool {
     matches!(error.code(), Some(400 | 403 | 404 | 422))
 }
@@ -76,7 +76,7 @@ pub(crate) async fn observe(context: &Context, database: &ObjectMeta, jobs: &mut
     Ok(())
 }
 
-/// Those of the `names` that a Secret in the namespace of backups has.
+/// Returns the `names` for which a Secret exists in the backup namespace.
 pub(crate) async fn existing_secrets(context: &Context, names: Vec<String>) -> Result<Vec<String>, Error> {
     let mut existing = Vec::new();
     for name in names {
@@ -121,7 +121,8 @@ pub(crate) async fn follow_databases(
         .await;
 }
 
-/// Gives a database a pass whenever the pod of its log becomes ready or unready. For other kinds it ends at once.
+/// Queues a database whenever the pod that stores its write-ahead log becomes ready or unready. Returns at once for
+/// other kinds of add-ons.
 pub(crate) async fn follow_streamers(context: &Context, kind: AddonKind, queue: &Queue) {
     let place = &context.settings.config.backup;
     if kind != AddonKind::Postgres || !place.log || place.url.is_empty() {
@@ -136,7 +137,7 @@ pub(crate) async fn follow_streamers(context: &Context, kind: AddonKind, queue: 
     watches::follow(streamers.watch(&context.server.client, Some(BACKUP_NAMESPACE))).await;
 }
 
-/// Tries what a plan makes in the namespace of backups, either for the log's pod or for Jobs.
+/// Dry-runs a plan's creations in the backup namespace: for the write-ahead log's pod if `of_log`, otherwise for Jobs.
 async fn try_creates(context: &Context, plan: &Plan, of_log: bool) -> Result<(), Error> {
     for write in &plan.writes {
         if let Write::Create(object) = write

@@ -31,7 +31,7 @@ const UNRECORDED: (&str, &str) = ("Unrecorded", "the backup has no record, so it
 const NEWER: (&str, &str) = ("Newer", "the backup was written by a newer version of the platform");
 
 /// How many snapshots a listing has at most, so that it fits into a Secret beside the dumps.
-const MOST_SNAPSHOTS: usize = 1200;
+const MAX_SNAPSHOTS: usize = 1200;
 
 /// The folder with the backups of one object.
 struct Folder {
@@ -40,7 +40,7 @@ struct Folder {
     place: Place,
 }
 
-/// The backups of all data that the project has or had, and the log of each database.
+/// Lists the backups of the project's current and deleted data, and the write-ahead log of each database.
 pub(crate) async fn list(context: &Context, namespace: &str, seed: &[u8]) -> Result<Listing> {
     let root = open(context).await?;
     let project = root.below(&dump::folder(namespace, seed, ""))?;
@@ -49,7 +49,7 @@ pub(crate) async fn list(context: &Context, namespace: &str, seed: &[u8]) -> Res
         let mut listing = Listing::default();
         add_backups(&mut listing, dump_folders(&project).await?, MOST, &secret).await?;
         listing.logs = logs(&root.below(&dump::log::folder(namespace, seed, ""))?, &secret).await?;
-        add_backups(&mut listing, restic_folders(&root, namespace, seed).await?, MOST_SNAPSHOTS, &secret).await?;
+        add_backups(&mut listing, restic_folders(&root, namespace, seed).await?, MAX_SNAPSHOTS, &secret).await?;
         Ok(listing)
     };
     let listed = tokio::time::timeout(LIST_TIMEOUT, all).await;
@@ -110,10 +110,10 @@ async fn restic_folders(root: &Place, namespace: &str, seed: &[u8]) -> Result<Ve
     Ok(folders)
 }
 
-/// Lists the newest backups of each folder. The folders share `most` entries evenly.
-async fn add_backups(listing: &mut Listing, mut folders: Vec<Folder>, most: usize, secret: &str) -> Result<()> {
-    folders.truncate(most);
-    let share = most / folders.len().max(1);
+/// Lists the newest backups of each folder. The folders share `max_entries` evenly.
+async fn add_backups(listing: &mut Listing, mut folders: Vec<Folder>, max_entries: usize, secret: &str) -> Result<()> {
+    folders.truncate(max_entries);
+    let share = max_entries / folders.len().max(1);
     for folder in folders {
         let mut listed = Vec::new();
         for backup in folder.place.backups().await? {
@@ -139,7 +139,7 @@ async fn logs(project: &Place, secret: &str) -> Result<BTreeMap<String, Log>> {
     Ok(all)
 }
 
-/// `None` for a file whose name no restore can ask for.
+/// Builds the listing's entry for a backup. Returns `None` if a restore could not refer to the file's name.
 async fn describe(folder: &Folder, backup: &Backup, secret: &str) -> Result<Option<DatabaseBackup>> {
     let snapshots = restic::Kind::of(folder.kind);
     let name = backup.name.strip_suffix(snapshots.map_or(DUMP, |_| restic::SUFFIX)).unwrap_or_default();

@@ -14,7 +14,7 @@ use prometheus_client::registry::Registry;
 type Gauges = Family<Vec<(&'static str, String)>, Gauge>;
 
 /// The name and the help of each gauge of the kinds other than Postgres.
-const OF_DATA: [(&str, &str); 3] = [
+const DATA_GAUGES: [(&str, &str); 3] = [
     (
         "bko_apps_data_backup_last_success_timestamp_seconds",
         "When the newest verified backup of a volume, bucket or Redis started",
@@ -26,7 +26,7 @@ const OF_DATA: [(&str, &str); 3] = [
     ),
 ];
 /// The name and the help of each gauge of a Postgres. They have no label for the kind.
-const OF_POSTGRES: [(&str, &str); 5] = [
+const POSTGRES_GAUGES: [(&str, &str); 5] = [
     (
         "bko_apps_database_backup_last_success_timestamp_seconds",
         "When the newest verified backup of a database started",
@@ -43,26 +43,27 @@ const OF_POSTGRES: [(&str, &str); 5] = [
     ),
 ];
 
-/// What the statuses of all data say of its backups. Only the leader shows it.
+/// The gauges for the backup status of all data. Only the leader exports them.
 #[derive(Clone, Default)]
 pub struct Metrics {
-    data: [Gauges; OF_DATA.len()],
-    postgres: [Gauges; OF_POSTGRES.len()],
+    data: [Gauges; DATA_GAUGES.len()],
+    postgres: [Gauges; POSTGRES_GAUGES.len()],
 }
 
 impl Metrics {
-    /// Metrics that `registry` shows.
+    /// Creates the gauges, and registers them in `registry`.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        for ((name, help), gauges) in OF_DATA.into_iter().chain(OF_POSTGRES).zip(metrics.all()) {
+        for ((name, help), gauges) in DATA_GAUGES.into_iter().chain(POSTGRES_GAUGES).zip(metrics.all()) {
             registry.register(name, help, gauges.clone());
         }
         metrics
     }
 
-    /// Follows the databases. When the future is dropped, the series of all kinds are removed.
+    /// Watches the databases, and updates their series. When the future is dropped, the series of all kinds are
+    /// removed.
     pub(crate) async fn follow(self, server: &Server) {
-        let _shown = Shown(self.clone());
+        let _guard = SeriesGuard(self.clone());
         let show = move |old: Option<BackupSource>, new: Option<BackupSource>| {
             new.as_ref().or(old.as_ref()).into_iter().for_each(|source| self.show(source, new.is_some()));
         };
@@ -100,10 +101,10 @@ impl Metrics {
     }
 }
 
-/// Removes all series when it is dropped. A former leader's would grow old, and raise an alert.
-struct Shown(Metrics);
+/// Removes all series when it is dropped. Otherwise a former leader would export stale values, and raise an alert.
+struct SeriesGuard(Metrics);
 
-impl Drop for Shown {
+impl Drop for SeriesGuard {
     fn drop(&mut self) {
         self.0.all().for_each(Gauges::clear);
     }

@@ -10,7 +10,7 @@ use crate::backups::dump::{self, Decided, Jobs};
 use crate::pass::{Pass, Plan, State};
 use crate::{lost, names, network, quota, server};
 
-/// The name of the database, and of the role that owns it. That is no superuser.
+/// The name of the database, and of the role that owns it. The role is not a superuser.
 pub const OWNER: &str = "app";
 /// The size of a server's disk, unless the spec names one.
 pub(crate) const DEFAULT_STORAGE: &str = "5Gi";
@@ -24,7 +24,7 @@ pub(crate) trait Database {
     /// The part of the status that every add-on has.
     fn common(status: &mut Self::Status) -> &mut AddonStatus;
 
-    /// The view of this database once it has another status.
+    /// This database as a backup source, with its status replaced by `status`.
     fn with_status(&self, status: Self::Status) -> BackupSource;
 
     /// Puts the lists of backups into the status.

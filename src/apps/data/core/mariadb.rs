@@ -51,7 +51,7 @@ pub const START: &str = include_str!("mariadb/start.sh");
 /// Validates a spec against what the installation offers.
 ///
 /// # Errors
-/// The field, and what is wanted.
+/// A state that names the invalid field and the expected value.
 pub fn check(spec: &MariaDbSpec, config: &Config) -> Result<(), State> {
     resolve(spec, spec.version.as_deref().unwrap_or(DEFAULT_VERSION), config).map(drop)
 }
@@ -85,7 +85,8 @@ impl Database for MariaDb {
     }
 }
 
-/// The next writes. A deleted database keeps running while its app uses it, and until it has its final backup.
+/// Plans a MariaDB's next writes. A deleted database keeps running while its app uses it, and until it has its final
+/// backup.
 pub fn plan(mariadb: &MariaDb, project: &Project, jobs: &Jobs, config: &Config, now: Timestamp) -> Plan {
     let mut pass = Pass::new(KIND, &mariadb.metadata, project, config, now);
     let source = BackupSource::from(mariadb);
@@ -95,13 +96,14 @@ pub fn plan(mariadb: &MariaDb, project: &Project, jobs: &Jobs, config: &Config, 
     database::keep(pass, mariadb, jobs, |pass, status| serve(pass, &mariadb.spec, status, !dump::needs_server(&source)))
 }
 
-/// The claim with the data that lies under the database's name.
+/// The existing claim that holds data under the database's name.
 fn kept_claim<'a>(pass: &Pass<'a>) -> Option<Live<'a>> {
     let claim = Live(pass.own("PersistentVolumeClaim", &KIND.claim(pass.name)).ok()??);
     (!claim.is_terminating()).then_some(claim)
 }
 
-/// The release series. That of existing data comes first, because a server of another would convert or refuse it.
+/// Chooses the release series. The series of existing data takes precedence, because a server of another series would
+/// convert or reject the data.
 fn choose_version(pass: &Pass<'_>, spec: &MariaDbSpec, chosen: Option<&str>) -> Result<String, State> {
     let stored = kept_claim(pass).and_then(|claim| claim.annotation(VERSION));
     let version = stored.or(chosen).or(spec.version.as_deref()).unwrap_or(DEFAULT_VERSION);
@@ -163,7 +165,7 @@ fn settings(wanted: &Wanted) -> String {
     )
 }
 
-/// Removes the server. The data goes only if that was asked for, and the Secret stays with data that is kept.
+/// Removes the server. The data is deleted only on request, and the Secret is kept as long as the data is.
 fn leave(mut pass: Pass<'_>, mariadb: &MariaDb) -> Plan {
     let spec = &mariadb.spec;
     // A database that was refused has never had the data under its name. A deletion may overtake the first status.

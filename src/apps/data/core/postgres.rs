@@ -54,7 +54,7 @@ impl Database for Postgres {
     }
 }
 
-/// The next writes. `new` is for a server that has no certificate yet.
+/// Plans a Postgres's next writes. `new` is the certificate for a server that has none yet.
 pub fn plan(
     database: &Postgres,
     project: &Project,
@@ -111,9 +111,11 @@ fn serve(
     }
 }
 
-/// One that was refused, or never seen, has never had the data that lies under its name.
+/// Whether the controller has accepted this database. One that was refused or never reconciled has never owned the data
+/// stored under its name.
 ///
-/// A pass writes the status last, and a deletion makes that write fail. So without it, the spec is judged again.
+/// A pass writes the status last, and a deletion makes that write fail. So without a status, the spec is validated
+/// again.
 fn was_served(pass: &Pass<'_>, database: &Postgres) -> bool {
     let (spec, status) = (&database.spec, database.status.clone().unwrap_or_default());
     let is_accepted = spec::choose(pass, spec, &status)
@@ -121,7 +123,8 @@ fn was_served(pass: &Pass<'_>, database: &Postgres) -> bool {
     status.provider.is_some() || (pass.has_finalizer() && is_accepted)
 }
 
-/// Its data goes only if that was asked for. The Secret goes last, since kept data needs it.
+/// Removes a deleted database. Its data is deleted only on request. The Secret is deleted last, since kept data needs
+/// it.
 fn leave(mut pass: Pass<'_>, database: &Postgres) -> Plan {
     let name = pass.name;
     let is_asked = pass.deletes_data(database.spec.deletion_policy.as_deref() == Some("Delete"));

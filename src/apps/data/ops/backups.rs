@@ -71,7 +71,7 @@ impl BackupSettings {
         backups::check(&backups).map(|()| backups).map_err(usage)
     }
 
-    /// As a merge patch of `spec.backups`.
+    /// The settings as a merge patch of `spec.backups`.
     pub(crate) fn patch(&self) -> Value {
         let mut fields = json::to_value(self);
         let all = fields.as_object_mut().into_iter().flat_map(|fields| fields.values_mut());
@@ -129,7 +129,7 @@ pub(crate) async fn get(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Da
     })
 }
 
-/// Asks for a backup. Returns the `request` that it will have.
+/// Requests a backup. Returns the value that the backup's `request` field will have.
 pub(crate) async fn ask_for(ctx: &Context, kind: DataKind, name: &str) -> Outcome<String> {
     let object = read(ctx, kind, name).await?;
     if !kind.is_database() {
@@ -143,7 +143,7 @@ pub(crate) async fn ask_for(ctx: &Context, kind: DataKind, name: &str) -> Outcom
     Ok(request)
 }
 
-/// Changes whether and when it is backed up.
+/// Changes whether and when a volume or an add-on is backed up.
 pub(crate) async fn configure(ctx: &Context, kind: DataKind, name: &str, settings: &BackupSettings) -> Outcome<Data> {
     settings.checked()?;
     read(ctx, kind, name).await?;

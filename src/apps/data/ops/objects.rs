@@ -41,7 +41,7 @@ pub(crate) fn absent(kind: DataKind, name: &str) -> Failure {
         .hint(format!("see `bko-install app {verb} list`, or create it with `bko-install app {verb} create`"))
 }
 
-/// The phase and the conditions, which the status of a volume has too.
+/// An object's phase and conditions. A volume's status has the same fields as an add-on's.
 pub(super) fn status(object: &DynamicObject) -> AddonStatus {
     json::from_value(&object.data["status"]).unwrap_or_default()
 }

@@ -39,7 +39,8 @@ pub(crate) struct Safety {
     pub(crate) volumes_warning: Option<String>,
 }
 
-/// What the installation backs up, and how its archive stands. A developer's kubeconfig reads neither.
+/// The installation's backup settings, and the status of the cluster's archive. A developer's kubeconfig can read
+/// neither.
 #[derive(Default)]
 pub(crate) struct Installation {
     place: Option<Place>,
@@ -60,7 +61,7 @@ impl Installation {
         Self { place: Some(place), archive, is_drill }
     }
 
-    /// The answer about these pieces. What is wrong with the archive may name any project, so only an admin is told.
+    /// Builds the safety report for `objects`. An archive's error may name any project, so only an admin sees it.
     pub(crate) fn answer(&self, objects: &Objects, is_admin: bool, now: Timestamp) -> Safety {
         let place = self.place.as_ref();
         let pieces = objects.pieces(place, now);
@@ -80,7 +81,7 @@ impl Installation {
     }
 }
 
-/// All that holds data, and the apps that it belongs to.
+/// The objects that hold data, and the apps that they belong to.
 pub(crate) struct Objects {
     pub(crate) apps: Vec<Arc<App>>,
     pub(crate) data: Vec<Arc<BackupSource>>,
@@ -95,7 +96,7 @@ impl Objects {
         Ok(Self { apps, data: data.concat() })
     }
 
-    /// Keeps only the data of the projects that `is_shown`.
+    /// Keeps only the data of the projects for which `is_shown` is true.
     pub(crate) fn among(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
         self.data.retain(|one| project_of(one.namespace()).is_some_and(&is_shown));
         self
@@ -114,7 +115,7 @@ impl Objects {
         let mut all = Vec::new();
         for source in self.data.iter().filter(|source| source.keeps_data()) {
             let app = self.app_in(source.namespace());
-            let Some(project) = project_of(source.namespace()).filter(|_| !app.is_some_and(is_passing)) else {
+            let Some(project) = project_of(source.namespace()).filter(|_| !app.is_some_and(is_ephemeral)) else {
                 continue;
             };
             let judge = Judge { project: project.into(), app, place, now };
@@ -141,7 +142,7 @@ impl Objects {
     }
 }
 
-/// A kind that is not served has no objects.
+/// Lists the objects of one kind. The list is empty if the API server does not serve that kind.
 async fn list<T: DeserializeOwned>(
     client: &Client,
     namespace: Option<&str>,
@@ -161,15 +162,15 @@ fn project_of(namespace: &str) -> Option<&str> {
     namespace.strip_prefix(&project::namespace(""))
 }
 
-/// Whether its data is meant to go with it: that of a preview, or of `cluster verify`.
-fn is_passing(app: &App) -> bool {
+/// Whether an app's data is meant to be deleted with it, as for a preview or the app of `cluster verify`.
+fn is_ephemeral(app: &App) -> bool {
     preview::parent(&app.metadata).is_some() || app.labels().contains_key(label::SCRATCH)
 }
 
-/// Says so if this new data of the app will have no backup.
+/// Warns if a new volume or add-on of the app will not be backed up.
 pub(crate) async fn warn_of_new(ctx: &Context, app: &App, kind: DataKind, name: &str) {
     let Ok(config) = ctx.config().await else { return };
-    if let Some(why) = lack(&config.backup, kind).filter(|_| !is_passing(app)) {
+    if let Some(why) = lack(&config.backup, kind).filter(|_| !is_ephemeral(app)) {
         ctx.warn(format!("{kind} {name} will not be backed up: {why}"));
     }
 }

@@ -1,4 +1,4 @@
-//! Sources, and what leads to a release. A change is answered once it is written.
+//! The endpoints for source archives, and for changes that lead to a release. They respond once the change is written.
 
 use axum::body::Body;
 use axum::http::header::CONTENT_LENGTH;
@@ -153,20 +153,20 @@ async fn check(call: Call, query: DeployQuery, body: Deployment) -> Outcome<Chec
 
 async fn deploy(call: Call, query: DeployOptions, body: Deployment) -> Answer {
     let DeployOptions { settings_from_source, no_cache } = query;
-    let (deploy, note) = whole(&call, DeployQuery { settings_from_source }, body).await?;
+    let (deploy, note) = deploy_with_note(&call, DeployQuery { settings_from_source }, body).await?;
     submit_with(&call, Order::Deploy(Box::new(deploy)), note, no_cache == Some(true)).await
 }
 
 async fn rehearse(call: Call, query: DeployQuery, body: Deployment) -> Outcome<RehearsalRequest> {
-    let (deploy, note) = whole(&call, query, body).await?;
+    let (deploy, note) = deploy_with_note(&call, query, body).await?;
     check_text("note", note.as_ref())?;
     let ctx = open(&call, drop).await?;
     require_archive(&ctx, &deploy).await?;
     crate::rehearsals::ops::rehearse::submit(&ctx, deploy, note).await
 }
 
-/// A deploy that names what it is of, and its note.
-async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
+/// Reads a deploy and its note from a request. Fails if the deploy needs an image or a source and names none.
+async fn deploy_with_note(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome<(Deploy, Option<String>)> {
     let names_nothing = body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none();
     let note = body.note.take();
     let deploy = permitted(call, query, body).await?;
@@ -179,7 +179,8 @@ async fn whole(call: &Call, query: DeployQuery, mut body: Deployment) -> Outcome
     Ok((deploy, note))
 }
 
-/// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.
+/// Reads a deploy, and prevents a caller without the right to manage the project from changing the app's access with
+/// it. A settings file that only repeats the current access is accepted, and does not set it.
 pub(crate) async fn permitted(call: &Call, query: DeployQuery, body: Deployment) -> Outcome<Deploy> {
     let DeployQuery { settings_from_source } = query;
     let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
@@ -229,7 +230,7 @@ async fn cancel(call: Call, Wait { wait }: Wait) -> Outcome<Cancelled> {
     Ok(Cancelled { build, release, rehearsal })
 }
 
-/// They are opened by the project's own token, which opens no other project's.
+/// Opens the source store with the project's own token, which gives no access to other projects' sources.
 async fn sources(ctx: &Context) -> Outcome<Sources> {
     Sources::read(ctx).await
 }
@@ -241,7 +242,7 @@ async fn has_source(call: Call) -> Outcome<StoredSource> {
     Ok(StoredSource { sha256: sha256.into(), stored })
 }
 
-/// The store checks hash and size, and keeps nothing of an upload that is cut.
+/// Uploads a source archive. The store verifies its hash and size, and discards an interrupted upload.
 async fn upload(call: Call, body: Body) -> Outcome<StoredSource> {
     let sha256 = call.parameter("sha256");
     check_sha256(sha256)?;

@@ -1,4 +1,4 @@
-//! The progress of a change. Any replica serves it, since none remembers a follower.
+//! The endpoint that streams the progress of a change. Any replica can serve it, since none keeps state for a client.
 
 use std::time::Duration;
 

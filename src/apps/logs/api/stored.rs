@@ -21,8 +21,8 @@ use crate::api::stream::{Item, Line};
 use crate::ops::Event;
 use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, timestamp, usage};
 
-/// Lines of a search of the log store, for a caller that does not say.
-const STORED_LINES: u32 = 500;
+/// The number of lines that a search returns unless the caller sets a limit.
+const DEFAULT_LIMIT: u32 = 500;
 
 /// Which lines of the log store are wanted.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
@@ -65,7 +65,7 @@ pub(super) async fn search(call: Call, query: StoredLogSearch) -> Outcome<Respon
     feed.answer(work, KEEP_ALIVE).await
 }
 
-/// An empty parameter counts as absent, since a form sends its empty fields too.
+/// Converts a query into a search. An empty parameter counts as absent, since a form sends its empty fields too.
 fn stored_search(query: StoredLogSearch) -> Outcome<Search> {
     let given = |value: Option<String>| value.filter(|value| !value.is_empty());
     let time = |name, text| given(text).map(|text| parse_time(name, &text)).transpose();
@@ -78,7 +78,7 @@ fn stored_search(query: StoredLogSearch) -> Outcome<Search> {
         texts: words.chain(given(query.text)).collect(),
         since: time("since", query.since)?,
         until: time("until", query.until)?,
-        limit: query.limit.unwrap_or(STORED_LINES),
+        limit: query.limit.unwrap_or(DEFAULT_LIMIT),
     };
     search.validate().map_err(usage)?;
     Ok(search)
@@ -119,7 +119,7 @@ async fn find(ctx: &Context, search: &Search) -> Outcome<Found> {
     }
 }
 
-/// What the reader must know about lines that a result lacks.
+/// The warnings about lines that are missing from a result.
 fn warnings(found: &Found) -> Vec<String> {
     let older = found.lines.first().filter(|_| found.has_more).map(|first| {
         let (count, time) = (found.lines.len(), first.time);
@@ -134,7 +134,7 @@ fn warnings(found: &Found) -> Vec<String> {
     older.into_iter().chain(dropped).collect()
 }
 
-/// The forwarder answers in plain text, and the API server with a Status.
+/// Converts an error response into a failure. The forwarder responds in plain text, and the API server with a Status.
 fn refusal(app: &str, status: StatusCode, text: &str) -> Failure {
     let of_api_server = serde_json::from_str::<Status>(text).unwrap_or_default();
     let cause = printable::line(of_api_server.message.as_deref().unwrap_or(text), 500);

@@ -1,4 +1,5 @@
-//! The logs of instances and builds. Any replica serves them, since none remembers a follower.
+//! The endpoints that stream the logs of instances and builds. Any replica can serve them, since none keeps state for a
+//! client.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,10 +20,10 @@ use crate::logs::ops::logs::{self, Entry, LogsQuery, Search};
 use crate::ops::{Outcome, usage};
 use crate::projects::ops::inspect;
 
-/// Lines of each instance, for a caller that does not say.
-const TAIL: u32 = 200;
-/// Bytes of the lines that a log begins with, which a console holds to sort them.
-const HISTORY: usize = 2 << 20;
+/// The number of lines per instance unless the caller sets one.
+const DEFAULT_TAIL_LINES: u32 = 200;
+/// The limit on a log's initial lines, which a console buffers to sort them.
+const MAX_HISTORY_BYTES: usize = 2 << 20;
 
 /// Which lines of a build are wanted.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -87,8 +88,9 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// What is followed may be silent for long. Else the first line is awaited, so that a failure has its status.
-fn patience(follows: bool) -> Duration {
+/// How long to wait for the first line before responding, so that an early failure gets its HTTP status. A followed log
+/// may stay silent for a long time, so its response starts at once.
+fn first_line_timeout(follows: bool) -> Duration {
     if follows { Duration::ZERO } else { KEEP_ALIVE }
 }
 
@@ -101,16 +103,16 @@ async fn logs(call: Call, mut query: LogsQuery) -> Outcome<Response> {
         return Err(usage("since: expected a time after 1970"));
     }
     if query.total.is_none() && query.since.is_none() {
-        query.tail.get_or_insert(TAIL);
+        query.tail.get_or_insert(DEFAULT_TAIL_LINES);
     }
     let (feed, follow) = (Feed::of(&call, query.events), query.follow);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     let listing = call.state::<Console>()?.listing(&ctx.name);
-    let max_bytes = if signed_in(&call).is_some() { HISTORY } else { usize::MAX };
+    let max_bytes = if signed_in(&call).is_some() { MAX_HISTORY_BYTES } else { usize::MAX };
     let work = async move {
         logs::of_instances(&ctx, &query, max_bytes, &listing, |entry| sink.send(Item::Entry(entry))).await
     };
-    feed.answer(work, patience(follow)).await
+    feed.answer(work, first_line_timeout(follow)).await
 }
 
 async fn build_log(call: Call, query: BuildLogQuery) -> Outcome<Response> {
@@ -119,7 +121,7 @@ async fn build_log(call: Call, query: BuildLogQuery) -> Outcome<Response> {
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     inspect::build(&ctx, number).await?;
     let work = async move { logs::of_build(&ctx, number, follow, tail, |m| sink.send(Item::Output { m })).await };
-    feed.answer(work, patience(follow)).await
+    feed.answer(work, first_line_timeout(follow)).await
 }
 
 async fn search(call: Call, query: LogSearch) -> Outcome<Response> {
@@ -133,7 +135,7 @@ async fn search(call: Call, query: LogSearch) -> Outcome<Response> {
         Line { id, time: Some(time), instance: Some(instance), pod: Some(pod), text }
     };
     let work = async move { search.run(&ctx, listing, |entry, id| sink.send(Item::Line(line(entry, id)))).await };
-    feed.answer(work, patience(follow)).await
+    feed.answer(work, first_line_timeout(follow)).await
 }
 
 async fn build_lines(call: Call, query: BuildLinesQuery) -> Outcome<Response> {
@@ -150,5 +152,5 @@ async fn build_lines(call: Call, query: BuildLinesQuery) -> Outcome<Response> {
         };
         logs::of_build(&ctx, number, follow, None, emit).await
     };
-    feed.answer(work, patience(follow)).await
+    feed.answer(work, first_line_timeout(follow)).await
 }

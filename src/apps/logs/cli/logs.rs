@@ -84,7 +84,7 @@ pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
             return cli.show(&json!({"instance": name, "pod": pod, "line": line, "time": time.to_string()}), "");
         }
         let line = if has_colour { colour::coloured(&line) } else { colour::plain(&line) };
-        let name = if is_search { lasting_name(&name, &pod) } else { name };
+        let name = if is_search { stable_instance_name(&name, &pod) } else { name };
         report::print(&format!("{time:.3} {} | {line}", printable(&name)))
     };
     if is_search {
@@ -109,8 +109,8 @@ fn respelled(process: &str) -> Option<String> {
     (name != process && validate::process_type(&name).is_ok()).then_some(name)
 }
 
-/// The process type that has `name` as a further host name, as `web` has the name of its Compose service. A failed
-/// lookup finds none, so that it does not keep the logs from being shown.
+/// Finds the process type that has `name` as an additional host name, as `web` has the name of its Compose service. A
+/// failed lookup returns `None`, so that the logs are still shown.
 async fn resolve_host_name(app: &Backend, name: &str) -> Option<String> {
     let status = app.info().await.ok()?.status;
     if status.processes.contains_key(name) {
@@ -132,7 +132,7 @@ fn process_with_host_name(release: &ReleaseSpec, name: &str) -> Option<String> {
 
 /// The process type and the end of the pod's name, as in the dashboard. The number in a stored name such as `web.2` is
 /// the one that was free when the pod started, while `app ps` numbers the pods that exist now.
-fn lasting_name(instance: &str, pod: &str) -> String {
+fn stable_instance_name(instance: &str, pod: &str) -> String {
     match (instance.split_once('.'), pod.rsplit_once('-')) {
         (Some((process, _)), Some((_, end))) => format!("{process}-{end}"),
         _ => instance.to_owned(),
@@ -214,7 +214,7 @@ async fn source_names(app: &Backend) -> Outcome<BTreeSet<String>> {
     Ok(names)
 }
 
-/// An unknown name is not refused, since an earlier release may have had such a process type.
+/// The warning for an unknown `--process`. It is not an error, since an earlier release may have had that process type.
 fn unknown_source(process: &str, names: &BTreeSet<String>) -> Option<String> {
     let known = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
     let note = format!("The app currently has no process type or add-on \"{process}\". --process can be: {known}.");
@@ -227,8 +227,11 @@ mod tests {
 
     #[test]
     fn a_search_names_an_instance_after_its_pod() {
-        assert_eq!(lasting_name("web.2", "shop-web-74cc9c5c4d-lfqpw"), "web-lfqpw");
-        assert_eq!([lasting_name("router", "router"), lasting_name("platform", "bko-drains")], ["router", "platform"]);
+        assert_eq!(stable_instance_name("web.2", "shop-web-74cc9c5c4d-lfqpw"), "web-lfqpw");
+        assert_eq!(
+            [stable_instance_name("router", "router"), stable_instance_name("platform", "bko-drains")],
+            ["router", "platform"]
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Commands, shells and the tunnel to an app. Each enters only a pod that it finds in the project of its path.
+//! The WebSocket endpoints for commands, shells and the tunnel to an app. Each connects only to a pod of the project in
+//! the request's path.
 
 use bko_api::need::DEVELOPER;
 use bko_api::socket::{Socket, WindowSize};
@@ -15,7 +16,7 @@ use crate::processes::ops::exec::{self, End, while_open};
 use crate::processes::ops::instances;
 use crate::processes::ops::one_off::{self, Input, SHELL};
 
-/// Buildpacks put their programs on the `PATH` through their launcher.
+/// The script that starts bash, or else sh. It uses the buildpack launcher, which puts the programs on the `PATH`.
 const BEST_SHELL: &str = "shell=$(command -v bash) || shell=/bin/sh; launcher=/cnb/lifecycle/launcher; \
     [ -x $launcher ] && exec $launcher -- \"$shell\"; exec \"$shell\"";
 
@@ -77,7 +78,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// The project of the path, whose events go to the client.
+/// Opens the project in the request's path, and sends its events to the client.
 pub(crate) async fn project(call: &Call, socket: &Socket) -> Outcome<Context> {
     let client = socket.output.clone();
     open(call, move |event| client.report(&event)).await
@@ -142,7 +143,7 @@ async fn volume_shell(call: Call, start: CommandStart, mut socket: Socket) -> Ou
     Ok(ended(end, pod))
 }
 
-/// Each connection looks for an instance, so that a tunnel outlasts a deploy.
+/// Tunnels one connection to the app. Each connection picks an instance anew, so that a tunnel survives a deploy.
 async fn to_app(call: Call, _: NoDetails, mut socket: Socket) -> Outcome<NoDetails> {
     let ctx = project(&call, &socket).await?;
     ctx.may_stream("portforward").await?;

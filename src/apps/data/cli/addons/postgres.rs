@@ -146,7 +146,7 @@ impl PostgresVerb {
     }
 }
 
-/// The whole list after a change, or `null` for an empty one.
+/// The database's extensions after the requested additions and removals, or `null` if none remain.
 async fn extensions(cli: &Cli, settings: &Settings, removed: &[String]) -> Outcome<Value> {
     let name = settings.name();
     let mut all = cli.open().await?.addon(Postgres, name).await?.spec_as::<PostgresSpec>().extensions;
@@ -158,7 +158,8 @@ async fn extensions(cli: &Cli, settings: &Settings, removed: &[String]) -> Outco
     Ok(Some(with_extensions(all, &settings.extension)).filter(|all| !all.is_empty()).into())
 }
 
-/// The end of a log that is being stored moves on, so the location is read again.
+/// Prints a database's details. While its write-ahead log is being stored, the latest restorable time advances, so the
+/// backup location is listed again first.
 async fn info(cli: &Cli, name: &str) -> Outcome {
     let app = cli.open().await?;
     let mut database = app.addon(Postgres, name).await?;

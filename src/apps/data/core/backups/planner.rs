@@ -36,7 +36,7 @@ pub(super) trait Method<'a>: Sized {
     /// Advances the pending restore. The error of `target` says what is wrong with `recovery`.
     fn restore(pass: &mut BackupPass<'a, Self>, recovery: &'a Recovery, target: Result<Target, String>);
 
-    /// Why the schedule does not apply at present.
+    /// Why scheduled backups are paused, if they are.
     fn pause(pass: &mut BackupPass<'a, Self>) -> Option<Pause>;
 
     /// Creates the project's seed early, so that the cluster's archive has it before the first backup needs it.
@@ -46,7 +46,7 @@ pub(super) trait Method<'a>: Sized {
     /// Whether the data needs a backup now, whatever its schedule says.
     fn is_backup_needed(pass: &BackupPass<'a, Self>) -> bool;
 
-    /// From when new data counts as being in use. `None` if it needs no backup ahead of its schedule.
+    /// The time from which new data counts as in use. `None` if it needs no backup ahead of its schedule.
     fn in_use_since(pass: &BackupPass<'a, Self>) -> Option<Timestamp>;
 
     /// Advances the Jobs of the running backup with this name. Without a retention, they delete no older backup.
@@ -154,7 +154,7 @@ fn is_due<'a, M: Method<'a>>(pass: &mut BackupPass<'a, M>) -> bool {
     due <= pass.now
 }
 
-/// When new data gets its first backup, since nothing could restore it before the night.
+/// When new data gets its first backup. Without this early backup, it could not be restored until the nightly one.
 pub(super) fn first_backup<'a, M: Method<'a>>(pass: &BackupPass<'a, M>) -> Option<Timestamp> {
     let source = pass.source;
     let since = M::in_use_since(pass).filter(|_| pass.data.backups.is_empty())?;

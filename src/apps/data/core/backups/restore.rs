@@ -37,7 +37,8 @@ impl Target {
     }
 }
 
-/// The message of the condition `Restored`: where the data came from, what it holds, and how it differs from there.
+/// The message of the condition `Restored`: where the data came from, what it holds, and how it differs from the
+/// original.
 pub(super) fn describe(origin: &str, contents: &str, warning: Option<&str>) -> String {
     let warning = warning.map(|warning| format!("{}{warning}", dump::WARNING)).unwrap_or_default();
     format!("restored from {origin}: {contents}{warning}")

@@ -56,7 +56,7 @@ impl Schedule {
 /// Validates the schedule and the retention in `spec.backups`.
 ///
 /// # Errors
-/// The field, and what is wanted.
+/// A message that names the invalid field and the expected value.
 pub fn check(backups: &DataBackups) -> Result<(), String> {
     Schedule::of(backups, "")?;
     retention_hours(backups).map(drop)
@@ -65,13 +65,13 @@ pub fn check(backups: &DataBackups) -> Result<(), String> {
 /// Validates the schedule, the retention and the disk space in a database's `spec.backups`.
 ///
 /// # Errors
-/// The field, and what is wanted.
+/// A message that names the invalid field and the expected value.
 pub fn check_database(backups: &Backups) -> Result<(), String> {
     check(&backups.into())?;
     disk_gibibytes(backups.disk_space.as_deref()).map(drop)
 }
 
-/// When to try again, if the newest backup has failed. The pause doubles with each failure in a row, five times.
+/// When to retry, if the newest backup has failed. The delay doubles with each consecutive failure, up to five times.
 pub(super) fn retry(backups: &[DatabaseBackup], first: SignedDuration) -> Option<Timestamp> {
     let failures = backups.iter().take_while(|backup| BackupPhase::of(backup) == BackupPhase::Failed).count();
     let pause = first * (1 << failures.checked_sub(1)?.min(5));

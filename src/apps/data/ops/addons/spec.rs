@@ -54,13 +54,13 @@ pub struct NewResource {
 }
 
 impl ResourceSettings {
-    /// Whether it changes nothing.
+    /// Whether these settings change nothing.
     pub(crate) fn is_empty(&self) -> bool {
         self.spec.is_empty() && self.url.is_none() && self.backup_url.is_none() && self.backup_ca.is_none()
     }
 }
 
-/// Creates an add-on. It gets the data that a deleted one of its name has left.
+/// Creates an add-on. It takes over any data that a deleted add-on of the same name has left.
 pub(crate) async fn create(ctx: &Context, new: NewResource) -> Outcome<Resource> {
     let (kind, name, secrets) = (new.kind, &new.name, Secrets { url: new.url, ..Secrets::default() });
     names::check(name).map_err(|why| usage(format!("name: {why}")))?;
@@ -86,12 +86,13 @@ pub(crate) async fn create(ctx: &Context, new: NewResource) -> Outcome<Resource>
     Ok(Resource::new(kind, &made, &bindings(ctx).await?))
 }
 
-/// A cache needs no backups, and the provider of an external database makes them.
+/// Whether the platform should back up this add-on. A cache needs no backups, and an external database's provider makes
+/// its own.
 fn wants_backups(kind: AddonKind, spec: &Value) -> bool {
     !is_cache(kind.into(), spec) && spec["urlFrom"].is_null() && spec["backups"]["enabled"] != false
 }
 
-/// Makes those that do not exist, with their defaults. A store gets a disk, since it may be meant for a queue.
+/// Creates the bound add-ons that do not exist, with default settings. A Redis gets a disk, since it may hold a queue.
 pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
     if !bindings.is_empty() {
         lifecycle::renew_roles(ctx).await;
@@ -106,7 +107,7 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
     Ok(())
 }
 
-/// Changes fields of its spec.
+/// Changes fields of an add-on's spec.
 pub(crate) async fn update(ctx: &Context, kind: AddonKind, name: &str, change: ResourceSettings) -> Outcome<Resource> {
     let ResourceSettings { spec: fields, url, backup_url, backup_ca } = change;
     let (old, secrets) = (existing(ctx, kind.into(), name).await?, Secrets { url, backup_url, backup_ca });
@@ -147,7 +148,8 @@ fn merge(into: &mut Value, change: &Value) {
     *into = all.into();
 }
 
-/// Without the installation's settings, which not everybody may read, the controller checks the values.
+/// Validates an add-on's spec. Without `config`, which not every user may read, the checks that need it are left to the
+/// controller.
 fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), String> {
     // A kind does not write these defaults back, so they would look unknown.
     let is_default = |name: &str, value: &Value| match (kind, name) {
@@ -156,22 +158,22 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
         (AddonKind::Redis | AddonKind::ObjectBucket, "deletionPolicy") => *value == "Retain",
         _ => false,
     };
-    let said = spec.as_object().into_iter().flatten().filter(|(name, value)| !is_default(name, value));
-    let said = Value::Object(said.map(|(name, value)| (name.clone(), value.clone())).collect());
+    let non_default = spec.as_object().into_iter().flatten().filter(|(name, value)| !is_default(name, value));
+    let non_default = Value::Object(non_default.map(|(name, value)| (name.clone(), value.clone())).collect());
     let fault = match kind {
-        AddonKind::Postgres => strict::read(&said).and_then(|spec: PostgresSpec| {
+        AddonKind::Postgres => strict::read(&non_default).and_then(|spec: PostgresSpec| {
             spec.backups.iter().try_for_each(backups::check_database)?;
             Ok(config.and_then(|it| postgres::check(&spec, it).err()))
         }),
-        AddonKind::MariaDb => strict::read(&said).and_then(|spec: MariaDbSpec| {
+        AddonKind::MariaDb => strict::read(&non_default).and_then(|spec: MariaDbSpec| {
             spec.backups.iter().try_for_each(backups::check_database)?;
             Ok(config.and_then(|it| mariadb::check(&spec, it).err()))
         }),
-        AddonKind::Redis => strict::read(&said).and_then(|spec: RedisSpec| {
+        AddonKind::Redis => strict::read(&non_default).and_then(|spec: RedisSpec| {
             spec.backups.iter().try_for_each(backups::check)?;
             Ok(config.and_then(|it| redis::check(&spec, it).err()))
         }),
-        AddonKind::ObjectBucket => strict::read(&said).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
+        AddonKind::ObjectBucket => strict::read(&non_default).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
             // So small a number is one that lacks its unit.
             Some(..1024) => Err("maxBytes: expected at least 1024; for example, 10 GiB is 10737418240".into()),
             _ => {

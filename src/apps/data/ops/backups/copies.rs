@@ -16,7 +16,7 @@ use crate::ops::context::{Context, Outcome, refused};
 use crate::ops::event::Event;
 
 /// How many names are tried for a copy.
-const NAMES: u32 = 20;
+const MAX_NAME_ATTEMPTS: u32 = 20;
 
 /// Makes a copy of each backup that was taken before the release `number`. Returns the moves of the rollback.
 pub(crate) async fn make(ctx: &Context, backups: &[SavedData], number: u32, releases: &[Release]) -> Outcome<Moves> {
@@ -36,7 +36,7 @@ pub(crate) async fn make(ctx: &Context, backups: &[SavedData], number: u32, rele
     Ok(moves)
 }
 
-/// Starts `restore` under a free name, unless an earlier try has left a copy that no release has used. Returns the name.
+/// Starts `restore` under a free name, or reuses an earlier attempt's copy that no release has used. Returns the name.
 pub(crate) async fn copy(
     ctx: &Context,
     (kind, from): (DataKind, &str),
@@ -48,7 +48,7 @@ pub(crate) async fn copy(
     let wanted = Recovery { from: from.into(), target_time, backup, skip_errors: None };
     let longest = if kind == DataKind::Volume { project::LONGEST_NAME } else { LONGEST_NAME };
     let bindings = addons::bindings(ctx).await?;
-    for attempt in 1..=NAMES {
+    for attempt in 1..=MAX_NAME_ATTEMPTS {
         let name = copy_name(from, longest, number, attempt);
         let is_bound = kind.addon().is_some_and(|addon| bindings.iter().any(|binding| binding.is_to(addon, &name)));
         if let Some(other) = find(ctx, kind, &name).await? {
@@ -61,12 +61,14 @@ pub(crate) async fn copy(
         }
     }
     let first = copy_name(from, longest, number, 1);
-    let failure = refused(format!("{NAMES} copies with names such as {first} already exist, which is the limit"));
+    let failure =
+        refused(format!("{MAX_NAME_ATTEMPTS} copies with names such as {first} already exist, which is the limit"));
     let flag = if kind.is_database() { " --delete-data" } else { "" };
     Err(failure.hint(format!("delete one with `bko-install app {} delete NAME{flag}`", kind.verb())))
 }
 
-/// A copy whose restore has failed or fallen short would have the rollback refused before it is tried again.
+/// Whether an existing copy can be reused. One whose restore has failed or stopped at an earlier time cannot: the
+/// rollback would be refused before the restore is retried.
 fn is_sound_copy(object: &DynamicObject, wanted: &Recovery) -> bool {
     let status = status(object);
     object.data["spec"]["recovery"] == json::to_value(wanted)

@@ -24,13 +24,13 @@ use crate::ops::{failed, instant};
 
 /// The key in a database's status that says why its list of backups may be out of date.
 pub const WARNING: &str = "backupsWarning";
-/// The key there for the spans of time that it can return to, the oldest first.
+/// The key in a database's status that lists the time spans to which it can be restored, oldest first.
 pub(crate) const RESTORABLE: &str = "restorable";
-/// How long the controller may take. It gives up on a location that refuses connections after 8 seconds.
+/// How long to wait for the controller's listing. The controller gives up on an unreachable location after 8 seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A span of time to which a database can return, as listed under [`RESTORABLE`].
+/// A time span to which a database can be restored, as listed under [`RESTORABLE`].
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Restorable {
     #[serde(flatten)]
@@ -90,7 +90,7 @@ pub(super) fn other_names(listing: &Listing) -> Option<String> {
     (!names.is_empty()).then(|| format!("the backup location has backups of {}", names.join(", ")))
 }
 
-/// The backups in an object's status, which knows only those of this one object.
+/// The backups in an object's status. They exclude the backups of earlier objects with the same name.
 pub(super) fn runs(object: &DynamicObject) -> Vec<DatabaseBackup> {
     json::from_value::<DataStatus>(&object.data["status"]).unwrap_or_default().backups
 }
@@ -145,7 +145,8 @@ async fn request(ctx: &Context) -> Option<String> {
     ctx.get::<App>(&ctx.name).await.ok()??.annotations().get(REQUEST).cloned()
 }
 
-/// Asks for a new listing, and waits for it. Without an App, or the right to change it, the last one must do.
+/// Requests a new listing, and waits for it. Returns `None` if none arrives, for example without an App or the right to
+/// change it. The caller then uses the last listing.
 async fn refresh(ctx: &Context) -> Option<()> {
     // Without a seed the project has never had a dump.
     ctx.get::<Secret>(SEED_SECRET).await.ok()??;

@@ -1,4 +1,4 @@
-//! Answers a lost disk or a failed restore: the data is restored under its own name, or begins empty. Shell.
+//! Recovers from a lost disk or a failed restore: the data is restored under its own name, or starts empty. Shell.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub(super) async fn answer(ctx: &Context, kind: DataKind, name: &str, recovery: 
     };
     retry_on_conflict(&format!("change {kind} {name}"), attempt).await?;
     if kind == DataKind::Volume {
-        delete_users(ctx, &project::claim(name)).await?;
+        delete_pods_using_claim(ctx, &project::claim(name)).await?;
     }
     // A caller that waits for the restore would take the old state for its failure.
     for _ in 0..POLLS {
@@ -51,8 +51,9 @@ pub(super) async fn answer(ctx: &Context, kind: DataKind, name: &str, recovery: 
     Ok(())
 }
 
-/// Kubernetes keeps a deleted claim for as long as any pod names it, even that of a finished Job.
-async fn delete_users(ctx: &Context, claim: &str) -> Outcome {
+/// Deletes the pods that use a claim. Kubernetes keeps a deleted claim while any pod refers to it, even the pod of a
+/// finished Job.
+async fn delete_pods_using_claim(ctx: &Context, claim: &str) -> Outcome {
     let (pods, all, gracefully) = (ctx.api::<Pod>(), ListParams::default(), DeleteParams::default());
     for pod in ask("list pods", pods.list(&all)).await?.items {
         let volumes = pod.spec.as_ref().and_then(|spec| spec.volumes.as_deref()).unwrap_or_default();

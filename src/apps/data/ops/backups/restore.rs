@@ -52,7 +52,7 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
-    /// Checks what needs no request, and returns the time to restore to.
+    /// Runs the checks that need no API request, and returns the time to restore to.
     fn check(&self, kind: DataKind, from: &str) -> Outcome<Option<Timestamp>> {
         if kind.is_database() {
             names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
@@ -159,7 +159,8 @@ pub(super) async fn has_database_secret(ctx: &Context, kind: DataKind, name: &st
     Ok(ctx.get::<Secret>(&names::database_secret(kind, name)).await?.is_some())
 }
 
-/// A restore onto the disk of a deleted database fails, or under its own name passes the old data off as the backup.
+/// Refuses a restore onto the disk that a deleted database has left. Such a restore would fail or, under the database's
+/// own name, present the old data as the backup.
 async fn refuse_kept_disk(ctx: &Context, kind: DataKind, name: &str) -> Outcome {
     names::check(name).map_err(|why| usage(format!("name: {why}")))?;
     if !has_database_secret(ctx, kind, name).await? || find(ctx, kind, name).await?.is_some() {

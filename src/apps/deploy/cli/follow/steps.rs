@@ -17,7 +17,7 @@ use crate::ops::{self, Event, StageKind};
 
 pub(super) struct Steps {
     colour: bool,
-    /// What is yet to be printed for good.
+    /// Finished output that has not been printed yet. Once printed, it is never redrawn.
     past: Vec<Past>,
     stage: Option<Stage>,
 }
@@ -38,13 +38,13 @@ struct Stage {
 
 enum Kind {
     Build(BuildLog),
-    /// Its details say what holds it up, and each replaces the last.
+    /// A rollout. Its details say what delays it, and each replaces the previous one.
     Rollout,
-    /// The same, back to the live release. The request has failed, however this goes.
+    /// A rollout back to the live release. The request has failed, even if this rollout succeeds.
     Return,
     /// A rehearsal, which ends with its report.
     Rehearsal,
-    /// Its details are what it prints.
+    /// Any other stage. Its details are its output.
     Other,
 }
 
@@ -82,7 +82,7 @@ impl Steps {
         }
     }
 
-    /// News of the release, whose build is thereby over.
+    /// Adds a message about the release, and ends the build stage if one is running.
     fn released(&mut self, news: &str, at: Duration) {
         if self.stage.as_ref().is_some_and(|stage| matches!(stage.kind, Kind::Build(_))) {
             self.end(Mark::Ready, at);
@@ -121,7 +121,7 @@ impl Steps {
         self.past.extend(self.stage.take().map(|stage| Past::Stage(Box::new(stage.ended(mark, at)))));
     }
 
-    /// The lines that scroll by since the last frame, and those to draw over, which fit the terminal.
+    /// Returns the finished lines since the last frame, and the lines to redraw, which are cut to fit the terminal.
     pub(super) fn frame(&mut self, size: Size, at: Duration) -> (Vec<String>, Vec<String>) {
         let look = Look { width: size.columns.into(), colour: self.colour, at };
         let past = self.past.drain(..).flat_map(|past| match past {
@@ -129,8 +129,8 @@ impl Steps {
             Past::Stage(stage) => stage.lines(look, usize::MAX),
         });
         // The cursor has a row of its own.
-        let room = usize::from(size.rows).saturating_sub(1);
-        (past.collect(), self.stage.iter().flat_map(|stage| stage.lines(look, room)).collect())
+        let max_lines = usize::from(size.rows).saturating_sub(1);
+        (past.collect(), self.stage.iter().flat_map(|stage| stage.lines(look, max_lines)).collect())
     }
 }
 
@@ -139,7 +139,7 @@ impl Stage {
         Self { kind, head: Step::new(title, at), steps: Vec::new(), delayed: None }
     }
 
-    /// Returns a line that has to stay on the screen.
+    /// Adds a detail to the stage. Returns a line that must stay on the screen, if there is one.
     fn detail(&mut self, line: &str, at: Duration) -> Option<String> {
         match &mut self.kind {
             Kind::Build(log) => return log.read(line, &mut self.head, &mut self.steps, at),
@@ -187,21 +187,21 @@ impl Stage {
         self
     }
 
-    /// At most `room` lines. The earliest steps that have ended give way first.
-    fn lines(&self, look: Look, room: usize) -> Vec<String> {
+    /// Renders the stage in at most `max_lines` lines. The earliest finished steps are omitted first.
+    fn lines(&self, look: Look, max_lines: usize) -> Vec<String> {
         let (mut lines, output) = (self.head.line(Line::head, look), self.head.output(look));
         let drawn = |step: &Step| [step.line(Line::entry, look), step.output(look)].concat();
         let steps = Vec::from_iter(self.steps.iter().map(|step| (step.end.is_some(), drawn(step))));
         let mut count = lines.len() + output.len() + steps.iter().map(|(_, own)| own.len()).sum::<usize>();
         for (has_ended, own) in steps {
-            if has_ended && count > room {
+            if has_ended && count > max_lines {
                 count -= own.len();
             } else {
                 lines.extend(own);
             }
         }
         lines.extend(output);
-        lines.truncate(room);
+        lines.truncate(max_lines);
         lines
     }
 }

@@ -1,4 +1,4 @@
-//! The statuses of an App, one after the other → the events that tell how far a request is. Pure.
+//! Turns the successive statuses of an App into events that report the progress of a request. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use bko_apps_core::api::{
 use crate::ops::context::ready;
 use crate::ops::event::{Event, StageKind};
 
-/// A wait for a Git server or a registry has no deadline.
+/// The notice shown while waiting for a Git server or a registry, since that wait has no deadline.
 const KEEPS_TRYING: &str = "The platform keeps trying. Ctrl-C is safe: the request continues in the cluster.";
 
 #[derive(Default)]
@@ -24,12 +24,12 @@ pub(super) struct Progress {
     before: (Option<u32>, Option<u32>),
     /// The build that the request has started, or waits for.
     pub(super) build: Option<u32>,
-    /// As last seen.
+    /// The App's phase in the last status that was seen.
     phase: AppPhase,
     is_queued: bool,
-    /// Whether it waits for a Git server or a registry. Nothing can be cancelled then.
+    /// Whether the request waits for a Git server or a registry. Nothing can be cancelled then.
     awaits_server: bool,
-    /// The rehearsal that was last seen under way, and the last one whose end was told.
+    /// The rehearsal that was last seen running, and the last one whose end was reported.
     rehearsals: (Option<u32>, Option<u32>),
     /// The last event of each topic.
     last: BTreeMap<&'static str, Event>,
@@ -48,7 +48,7 @@ impl Progress {
         self.unchanged = new.processes.keys().filter(is_unchanged).cloned().collect();
     }
 
-    /// The event, unless it was the last one of its topic.
+    /// Returns the event, unless it repeats the last event of its topic.
     pub(super) fn once(&mut self, topic: &'static str, event: Event) -> Option<Event> {
         (self.last.insert(topic, event.clone()).as_ref() != Some(&event)).then_some(event)
     }
@@ -58,7 +58,7 @@ impl Progress {
         Vec::from_iter(now.and_then(|now| self.once("step", stage(status, now))))
     }
 
-    /// What comes before there is a release. It is the first to see each status.
+    /// The events before a release exists. This method must see each status before the others do.
     pub(super) fn building(&mut self, status: &AppStatus) -> Vec<Event> {
         (self.phase, self.is_queued) = (status.phase.unwrap_or_default(), ready(&status.conditions).0 == "Queued");
         let is_away = matches!(ready(&status.conditions).0, "SourceUnavailable" | "RegistryUnavailable");
@@ -79,7 +79,8 @@ impl Progress {
         events
     }
 
-    /// The rehearsal whose report is due, once. `new` is the release that was made since the request.
+    /// Returns the number of the request's finished rehearsal, only once. `new` is the release created since the
+    /// request.
     pub(super) fn rehearsed(&mut self, status: &AppStatus, new: Option<u32>) -> Option<u32> {
         let seen = status.rehearsal.as_ref()?;
         if !seen.phase.has_ended() {
@@ -109,7 +110,8 @@ impl Progress {
         step.into_iter().chain(obstacle(subject).and_then(|why| self.once("obstacle", why))).collect()
     }
 
-    /// The counts only rise, and are of new instances alone: the old ones serve meanwhile.
+    /// The events of a rollout. Its counts never decrease and include only new instances, while the old ones keep
+    /// serving.
     pub(super) fn rolling(&mut self, status: &AppStatus) -> Vec<Event> {
         let mut events = Vec::new();
         let Some(target) = status.target_release else { return events };
@@ -143,7 +145,7 @@ impl Progress {
         events
     }
 
-    /// What to type after Ctrl-C.
+    /// The commands to suggest after Ctrl-C.
     pub(super) fn advice(&self, app: &str) -> String {
         let (info, cancel) = (format!("`bko-install app info -a {app}`"), format!("`bko-install app cancel -a {app}`"));
         match self.build.filter(|_| self.phase == AppPhase::Building && !self.is_queued) {
@@ -160,7 +162,7 @@ impl Progress {
     }
 }
 
-/// Whether the instances of a process go on from `live` to `new`. Only those with their own image can.
+/// Whether a process keeps its instances from release `live` to `new`. Only a process with its own image can.
 fn keeps_instances(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
     let settings = |release: &ReleaseSpec| {
         let mut process: Process = release.processes.get(name).filter(|process| process.image.is_some())?.clone();
@@ -212,7 +214,7 @@ pub(crate) fn stage_of(subject: Option<&ReadySubject>, step: String) -> Event {
     Event::stage(step, kind, &title, subject.and_then(|subject| subject.detail.as_deref()).unwrap_or_default())
 }
 
-/// What goes on, in a sentence.
+/// A sentence that describes the App's current activity.
 pub(crate) fn activity(status: &AppStatus) -> Option<String> {
     let (reason, message) = ready(&status.conditions);
     match status.phase.unwrap_or_default() {
@@ -222,7 +224,7 @@ pub(crate) fn activity(status: &AppStatus) -> Option<String> {
     }
 }
 
-/// A message as a sentence. The `v` of a version, as in "v2 waits", stays small.
+/// Capitalises a message. The `v` of a version, as in "v2 waits", stays lower case.
 pub(crate) fn capitalised(message: &str) -> String {
     let mut letters = message.chars().peekable();
     letters.next_if(|first| *first != 'v').into_iter().flat_map(char::to_uppercase).chain(letters).collect()

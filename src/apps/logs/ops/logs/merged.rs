@@ -1,4 +1,4 @@
-//! The logs of instances as one, in the order of time. Shell.
+//! Merges the logs of instances into one, ordered by time. Shell.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
@@ -22,8 +22,8 @@ use crate::ops::context::{Context, Outcome, POLL_INTERVAL, instant};
 use crate::ops::event::Event;
 use crate::processes::ops::instances::{self, container, has_ended};
 
-/// Logs that are read at once.
-const AT_ONCE: usize = 8;
+/// How many logs are read concurrently.
+const MAX_CONCURRENT_READS: usize = 8;
 
 /// A line of an instance.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -85,7 +85,7 @@ pub(crate) enum LogFormat {
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     latest: Option<Timestamp>,
-    /// The time of the last new line of the present answer.
+    /// The time of the last new line in the current response.
     reading: Option<Timestamp>,
     /// The step of the last crash that was shown.
     crash: u64,
@@ -96,7 +96,7 @@ impl Cursor {
         Self { latest, reading: None, crash: 0 }
     }
 
-    /// Where the next answer is to begin.
+    /// The whole second from which the next request reads the log.
     fn second(&self) -> Option<Timestamp> {
         Timestamp::from_second(self.latest?.as_second()).ok()
     }
@@ -113,7 +113,7 @@ impl Cursor {
         Some((time, rest))
     }
 
-    /// The new lines of one answer. If it breaks off, an error is its last item.
+    /// Requests the log, and streams its new lines. If the response is interrupted, the last item is an error.
     fn read<'a>(&'a mut self, ctx: &'a Context, pod: &Pod, params: LogParams) -> BoxStream<'a, Outcome<Line>> {
         self.reading = None;
         let all = lines(ctx, pod.name_any(), LogParams { container: container(pod), timestamps: true, ..params });
@@ -154,9 +154,9 @@ pub(crate) async fn of_instances<F: Future<Output = Outcome>>(
         let cursors = vec![Cursor::after(query.since); pods.len()];
         return follow(ctx, query, listing, pods, cursors, &emit).await;
     }
-    let room = max_bytes / pods.len().max(1);
-    let reads = Vec::from_iter(pods.iter().map(|(name, pod)| history(ctx, name, pod, query, room)));
-    let (cursors, logs): (Vec<_>, Vec<_>) = futures::stream::iter(reads).buffered(AT_ONCE).unzip().await;
+    let max_bytes_per_pod = max_bytes / pods.len().max(1);
+    let reads = Vec::from_iter(pods.iter().map(|(name, pod)| history(ctx, name, pod, query, max_bytes_per_pod)));
+    let (cursors, logs): (Vec<_>, Vec<_>) = futures::stream::iter(reads).buffered(MAX_CONCURRENT_READS).unzip().await;
     for (at, line) in merge(logs, query.total) {
         emit(Entry::new(&pods[at].0, &pods[at].1, line)).await?;
     }
@@ -187,10 +187,17 @@ fn merge(logs: Vec<Vec<Line>>, most: Option<u32>) -> Vec<(usize, Line)> {
     lines
 }
 
-/// What an instance has printed so far. The words of a crash are in the container before the present one.
-async fn history(ctx: &Context, name: &str, pod: &Pod, query: &LogsQuery, room: usize) -> (Cursor, Vec<Line>) {
+/// Reads what an instance has printed so far. After a restart that includes the previous container, which has the
+/// output of the crash.
+async fn history(
+    ctx: &Context,
+    name: &str,
+    pod: &Pod,
+    query: &LogsQuery,
+    max_bytes_per_pod: usize,
+) -> (Cursor, Vec<Line>) {
     let most = query.tail.or(query.total);
-    let (mut cursor, mut kept) = (Cursor::after(query.since), History::new(most, room));
+    let (mut cursor, mut kept) = (Cursor::after(query.since), History::new(most, max_bytes_per_pod));
     // At least one, which tells where following goes on.
     let tail_lines = most.map(|most| most.max(1).into());
     let params = LogParams { tail_lines, since_time: cursor.second(), ..LogParams::default() };
@@ -215,12 +222,12 @@ async fn history(ctx: &Context, name: &str, pod: &Pod, query: &LogsQuery, room: 
     }
     crashes.into_iter().for_each(|line| kept.push(line));
     if kept.is_cut {
-        ctx.warn(format!("{name}: the lines before the last {} KiB are omitted", room >> 10));
+        ctx.warn(format!("{name}: the lines before the last {} KiB are omitted", max_bytes_per_pod >> 10));
     }
     (cursor, kept.lines.into())
 }
 
-/// Goes on from the cursors of these pods, and with all that come.
+/// Follows the logs of `pods` from their cursors, and the logs of pods that start later.
 async fn follow<F: Future<Output = Outcome>>(
     ctx: &Context,
     query: &LogsQuery,
@@ -242,7 +249,7 @@ async fn follow<F: Future<Output = Outcome>>(
                 let (name, pod) = (free.unwrap_or_default(), pod.clone());
                 let cursor = cursors.get(at).copied().unwrap_or_default();
                 names.insert(pod.name_any(), name.clone());
-                streams.push(while_it_lives(ctx, name, pod, cursor, emit));
+                streams.push(follow_instance(ctx, name, pod, cursor, emit));
             }
         }
         cursors.clear();
@@ -263,8 +270,8 @@ async fn follow<F: Future<Output = Outcome>>(
     }
 }
 
-/// The log of an instance, across restarts, until its pod ends or is gone.
-async fn while_it_lives<F: Future<Output = Outcome>>(
+/// Follows the log of an instance, across restarts, until its pod terminates or is deleted.
+async fn follow_instance<F: Future<Output = Outcome>>(
     ctx: &Context,
     name: String,
     mut pod: Pod,

@@ -41,7 +41,7 @@ pub fn has_failed(source: &BackupSource) -> bool {
         .is_some_and(|log| [INTERRUPTED, GAP, BASE_FAILED].contains(&log.reason.as_str()))
 }
 
-/// What is wrong with the backup of a database's log, once that has had the time to pass by itself.
+/// What is wrong with the backup of a database's write-ahead log, once the problem has outlasted its grace period.
 pub fn trouble(source: &BackupSource, now: Timestamp) -> Option<String> {
     let (log, reported) = (source.database().log.as_ref()?, condition::find(&source.conditions, LOG)?);
     let lasted = now.duration_since(reported.last_transition_time.0);

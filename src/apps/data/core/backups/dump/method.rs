@@ -1,4 +1,4 @@
-//! The method dump as the planner uses it: when a database has no backups, and how one is taken.
+//! Implements the planner's `Method` for dumps: when a database's backups are paused, and how a dump is taken.
 //!
 //! In: a pass over a database. Out: Jobs, and the result of a dump. IO: none.
 

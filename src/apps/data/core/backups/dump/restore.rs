@@ -24,7 +24,8 @@ use crate::unfilled::{INVALID, MISSING, NO_SERVER, RESTORE_FAILED, WAITING_FOR_S
 
 /// The least time between the starts of two attempts.
 const RETRY_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
-/// The least time between a failure and the next attempt. It is longer than `cluster restore` waits for one to pass.
+/// The least time between a failure and the next attempt. It is longer than `cluster restore` waits for a failure to
+/// clear.
 const RETRY_DELAY: SignedDuration = SignedDuration::from_mins(3);
 /// How often the consent and the backups of another app are read for a copy. Nothing watches them.
 const SOURCE_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(10);
@@ -193,14 +194,15 @@ fn is_outdated(pass: &Pass<'_>, job: &ObservedJob<'_>, order: &Order) -> bool {
         || server_starts.any(|start| pass.now.duration_since(start.0) < job.age())
 }
 
-/// Whether a failed Job should make way for the next. Until the status shows the failure, the Job has the only copy.
+/// Whether a failed Job should be deleted to start the next attempt. The Job is the only record of its failure until
+/// the status shows it.
 fn is_retry_due(pass: &DumpPass<'_>, job: &ObservedJob<'_>) -> bool {
     let ready = pass.old_condition(READY);
     let is_shown = ready.is_some_and(|ready| [RESTORE_FAILED, MISSING].contains(&ready.reason.as_str()));
     is_shown && job.age() > RETRY_INTERVAL && job.failed_for() > RETRY_DELAY
 }
 
-/// Says which time was reached, if that is earlier than the one that was asked for, or than the newest data.
+/// A message with the time that the restore reached, if that is earlier than the requested time or the newest data.
 fn shortfall(report: &Report, order: &Order) -> Option<String> {
     let reached = report.instant.or_else(|| dump::begun(&report.name))?;
     match order.not_after {

@@ -1,4 +1,5 @@
-//! The method restic as the planner uses it: when a volume, a bucket or a Redis has no backups, and how one is taken.
+//! Implements the planner's `Method` for restic: when the backups of a volume, a bucket or a Redis are paused, and how
+//! one is taken.
 //!
 //! In: a pass over this backup source. Out: Jobs, and the result of a backup. IO: none.
 
@@ -46,15 +47,15 @@ impl<'a> Method<'a> for Restic<'a> {
         if let Some(failure) = exclusion(pass) {
             return Some(Pause { obstacle: Some(failure), condition: None });
         }
-        let emptiness = emptiness(pass);
+        let no_data_reason = no_data_reason(pass);
         let condition = if is_opted_out(pass) {
             (OPTED_OUT, "the data is backed up only on request".into())
         } else {
-            let why = emptiness?;
+            let why = no_data_reason?;
             pass.again(IDLE_INTERVAL);
             (NO_DATA, why.into())
         };
-        Some(Pause { obstacle: emptiness.map(Failure::other), condition: Some(condition) })
+        Some(Pause { obstacle: no_data_reason.map(Failure::other), condition: Some(condition) })
     }
 
     fn prepare(pass: &mut ResticPass<'a>) -> bool {
@@ -117,7 +118,7 @@ fn exclusion(pass: &ResticPass<'_>) -> Option<Failure> {
 }
 
 /// Why the source has no data to back up yet. A backup of an empty disk would be mistaken for the newest state.
-fn emptiness(pass: &ResticPass<'_>) -> Option<&'static str> {
+fn no_data_reason(pass: &ResticPass<'_>) -> Option<&'static str> {
     let claim = pass.method.observed.claim.as_ref().and_then(|claim| claim.status.as_ref()?.phase.as_deref());
     // The volume of a destroyed app has no condition about its loss.
     let folder = pass.method.observed.claim.as_ref().and_then(|claim| Cause::of_claim(&claim.metadata));

@@ -1,4 +1,4 @@
-//! The state of the method restic during one pass, and the order of that pass's writes.
+//! The state of the restic backup method during one pass, and the order of that pass's writes.
 //!
 //! In: what was observed around a source, and each decision. Out: a [`Plan`]. IO: none.
 

@@ -27,7 +27,7 @@ pub(crate) async fn require_snapshot(
     object.map_or(Ok(()), |object| refuse_cache(kind, object))?;
     let history = History::refreshed(ctx, kind).await;
     let (all, verb) = (history.backups(name, object), kind.verb());
-    if history.problem.is_some() || all.iter().any(|one| fits(one, backup, not_after)) {
+    if history.problem.is_some() || all.iter().any(|one| matches_request(one, backup, not_after)) {
         return Ok(());
     }
     let hint = match (all.is_empty(), object) {
@@ -42,8 +42,8 @@ fn is_stored(backup: &DatabaseBackup) -> bool {
     [PROVED, UNPROVED].contains(&backup.phase.as_str())
 }
 
-/// An unverified backup is restored only by its name.
-fn fits(one: &DatabaseBackup, name: Option<&str>, not_after: Option<Timestamp>) -> bool {
+/// Whether a backup matches the requested name or time. An unverified backup matches only by name.
+fn matches_request(one: &DatabaseBackup, name: Option<&str>, not_after: Option<Timestamp>) -> bool {
     match name {
         Some(name) => one.name == name && is_stored(one),
         None => one.phase == PROVED && not_after.is_none_or(|time| dump::begun(&one.name) <= Some(time)),
@@ -75,14 +75,14 @@ pub(super) async fn require_dump(
         return Err(refusal(&format!("{from} has no verified backup {name}")).hint(hint));
     }
     let history = History::refreshed(ctx, kind).await;
-    match lack(&history.dumps(), kind, from, time, timestamp()) {
+    match why_not_restorable(&history.dumps(), kind, from, time, timestamp()) {
         Some((why, hint)) if history.is_refreshed && history.problem.is_none() => Err(refusal(&why).hint(hint)),
         _ => Ok(()),
     }
 }
 
-/// Why nothing that is listed can be the state of a database at a time, and a hint.
-fn lack(
+/// Why no listed backup can restore a database to the given time, and a hint.
+fn why_not_restorable(
     listed: &Listing,
     kind: DataKind,
     from: &str,
@@ -110,7 +110,8 @@ fn lack(
         .then(|| (format!("{from} has no backup from {time} or earlier"), format!("the oldest backup is from {first}")))
 }
 
-/// A status lists every proved backup from its oldest entry on. An earlier database of the name may have older ones.
+/// Whether a status shows that the backup `name` does not exist. A status lists every verified backup since its oldest
+/// entry, but an earlier database with the same name may have older ones.
 fn is_ruled_out(name: &str, listed: &[DatabaseBackup]) -> bool {
     listed.iter().any(|one| one.name.as_str() <= name) && !listed.iter().any(|one| one.name == name && is_stored(one))
 }
@@ -130,7 +131,7 @@ mod tests {
         let listed: Listing = bko_base::json::from_value(&listed).unwrap();
         let hint = |from: &str, hour: Option<u8>| {
             let time = hour.map(|hour| at(hour).parse().unwrap());
-            lack(&listed, DataKind::Postgres, from, time, at(10).parse().unwrap()).map(|(_, hint)| hint)
+            why_not_restorable(&listed, DataKind::Postgres, from, time, at(10).parse().unwrap()).map(|(_, hint)| hint)
         };
         assert_eq!(hint("bd", None).unwrap(), "the backup location has backups of db, dumped");
         assert_eq!(hint("db", Some(11)).unwrap(), "it is now 2026-03-01T10:00:00Z");
@@ -157,9 +158,9 @@ mod tests {
         let name = "20260301-020000";
         let one = |phase: &str| DatabaseBackup { name: name.into(), phase: phase.into(), ..Default::default() };
         let phases = [PROVED, UNPROVED, "Failed"].map(one);
-        assert_eq!(phases.each_ref().map(|one| fits(one, None, None)), [true, false, false]);
-        assert_eq!(phases.each_ref().map(|one| fits(one, Some(name), None)), [true, true, false]);
+        assert_eq!(phases.each_ref().map(|one| matches_request(one, None, None)), [true, false, false]);
+        assert_eq!(phases.each_ref().map(|one| matches_request(one, Some(name), None)), [true, true, false]);
         let times = ["2026-03-01T01:59:59Z", "2026-03-01T02:00:00Z"];
-        assert_eq!(times.map(|time| fits(&phases[0], None, time.parse().ok())), [false, true]);
+        assert_eq!(times.map(|time| matches_request(&phases[0], None, time.parse().ok())), [false, true]);
     }
 }

@@ -13,7 +13,7 @@ use crate::ops::context::{Outcome, usage};
 /// The fields of a spec that a copy does not get.
 const NOT_COPIED: [&str; 5] = ["fromSnapshot", "secretName", "deletionPolicy", "urlFrom", "provider"];
 
-/// `original` is the object's JSON, or null if it has been deleted.
+/// Builds the restored object's spec. `original` is the original object's JSON, or null if it has been deleted.
 pub(super) fn build(
     kind: DataKind,
     original: &Value,

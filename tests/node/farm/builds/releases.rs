@@ -2,6 +2,7 @@
 //! if it is the previous release. `releases.sh` has the commands.
 
 mod data;
+mod running_backups;
 mod stacks;
 mod workflows;
 
@@ -18,6 +19,7 @@ use bko_testkit::held::Held;
 use bko_testkit::{Node, eventually, process};
 
 use self::data::Data;
+use self::running_backups::RunningBackups;
 use self::stacks::Stacks;
 use self::workflows::Workflows;
 
@@ -83,6 +85,7 @@ async fn story(user: &User) -> Result<()> {
             data.record(&folder).await?;
         }
     }
+    let running_backups = if stacks.is_some() { Some(RunningBackups::hold(user).await?) } else { None };
     let first = user.sh(IMAGES).await?;
     let app_before = if has_families { Some(app_state(user, "report_runs").await?) } else { None };
 
@@ -93,6 +96,9 @@ async fn story(user: &User) -> Result<()> {
         Ok(images)
     })
     .await?;
+    if let Some(backups) = &running_backups {
+        Box::pin(backups.finish_after_upgrade()).await?;
+    }
     if let Some(before) = &app_before {
         eventually("the cron job has the volume", async || user.step(&["report_has_the_volume"]).await).await?;
         let after = app_state(user, "is_followed").await?;

@@ -103,7 +103,7 @@ END
 }
 
 first_app() {
-    cp -r "$CHECKOUT/examples/hello-web" hello
+    cp -R "$CHECKOUT/examples/hello-web" hello
     cd hello
     # Its first run never ends.
     cat >>shpyrd.yaml <<'END'

@@ -18,7 +18,7 @@ notify() { echo "$1" | earlier cluster notify add pager --webhook; }
 
 # repository APP: the example with only its web process, and the further lines of shpyrd.yaml from standard input.
 repository() {
-    cp -r "$CHECKOUT/examples/hello-web" "$1"
+    cp -R "$CHECKOUT/examples/hello-web" "$1"
     sed -i '/^worker/d' "$1/Procfile"
     cat >"$1/shpyrd.yaml" <<END
 name: $1

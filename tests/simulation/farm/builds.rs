@@ -10,6 +10,8 @@ pub(crate) struct Builds {
     answered: Vec<Build>,
     /// By the pod: until when builds run there that went past the gate.
     direct: HashMap<String, u64>,
+    /// The numbers of the builds whose clients will never release their entries.
+    abandoned: Vec<usize>,
 }
 
 /// A build with an endpoint.
@@ -63,6 +65,16 @@ impl Builds {
         for build in self.answered.iter_mut().filter(|build| build.number == number) {
             build.over = true;
         }
+    }
+
+    /// The build's client vanished without releasing its entry.
+    pub(crate) fn abandon(&mut self, number: usize) {
+        self.abandoned.push(number);
+    }
+
+    /// Whether no client will release this entry.
+    pub(crate) fn is_abandoned(&self, digest: &str) -> bool {
+        self.answered.iter().any(|build| build.digest == digest && self.abandoned.contains(&build.number))
     }
 
     /// Its pod was killed by somebody else.

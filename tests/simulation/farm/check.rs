@@ -163,7 +163,7 @@ fn project_written(state: &mut State, who: &str, id: &Id, old: Option<&Value>, n
     let lost: Vec<_> = old.iter().filter(|entry| !new.iter().any(|kept| kept["id"] == entry["id"])).collect();
     for entry in lost {
         let digest = entry["id"].as_str().unwrap_or_default();
-        if held(text(entry, "/since")) > state.max_build + SLACK {
+        if state.builds.is_abandoned(digest) && held(text(entry, "/since")) >= state.max_build {
             reach("entry expired");
         }
         if let Some(build) = state.builds.of_entry(digest, ms()) {

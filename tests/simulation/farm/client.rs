@@ -46,6 +46,7 @@ pub(crate) async fn job(world: Arc<World>, servers: Servers, request: Value) {
     let (number, who) = (build.number, format!("build {}", build.number));
     if percent(10) {
         world.state().builds.over(number);
+        world.state().builds.abandon(number);
         say(&who, "vanishes");
         return;
     }
@@ -57,6 +58,7 @@ pub(crate) async fn job(world: Arc<World>, servers: Servers, request: Value) {
     pause(0..longest).await;
     world.state().builds.over(number);
     if percent(15) {
+        world.state().builds.abandon(number);
         say(&who, "vanishes after its build");
         return;
     }

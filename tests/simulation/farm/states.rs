@@ -104,5 +104,4 @@ pub(super) const STATES: &[(&str, &[&str])] = &[
 ];
 
 /// Seeds that reach the states which a test's first seeds and its regression cases miss.
-pub(super) const RARE_SEEDS: &[(&str, &[u64])] =
-    &[("one_project", &[270]), ("several_projects", &[28]), ("discard_storm", &[10_000_041])];
+pub(super) const RARE_SEEDS: &[(&str, &[u64])] = &[("several_projects", &[28]), ("discard_storm", &[10_000_041])];

@@ -20,8 +20,12 @@ type Types = BTreeSet<String>;
 
 pub(super) fn read(app: Option<&Node<'_>>, manifest: Option<&Node<'_>>, folder: &Folder<'_>, plan: &mut Plan) {
     let text = folder.text(&folder.beside("Procfile")).unwrap_or_default();
-    // A deploy tells what is wrong with it.
-    let mut types = Types::from_iter(procfile::parse(text.as_bytes()).unwrap_or_default().processes.into_keys());
+    if let (Err(problem), Some(top)) = (procfile::parse(text.as_bytes()), app.or(manifest)) {
+        top.remark(&format!("{problem}; correct it before you deploy"));
+    }
+    // Line by line, so that a faulty line does not cost the other process types their settings.
+    let valid_lines = text.split(['\n', '\r']).filter_map(|line| procfile::parse(line.as_bytes()).ok());
+    let mut types = Types::from_iter(valid_lines.flat_map(|line| line.processes.into_keys()));
     plan.assume(&["compatibility"], "heroku");
     let is_of_buildpacks = app.and_then(|app| app.peek()["stack"].as_str()).is_some_and(|stack| stack != "container");
     let lacks_web = match manifest {

@@ -42,6 +42,14 @@ fn the_image_of_a_worker_runs_once_and_needs_no_port() {
 }
 
 #[test]
+fn a_faulty_line_of_the_procfile_is_named_and_the_other_types_keep_their_settings() {
+    let app = r#"{"formation": {"worker": {"quantity": 2}}}"#;
+    let (file, notes) = import(&[("app.json", app), ("Procfile", "web: a\nworker: b\nrelease python migrate.py\n")]);
+    assert_eq!(file["processes"]["worker"], json!({"replicas": 2}));
+    has(&notes, &["line 3 of the Procfile: expected TYPE: COMMAND"]);
+}
+
+#[test]
 fn a_web_that_the_procfile_lacks_gets_no_settings() {
     let app = r#"{"formation": {"web": {"quantity": 0}, "worker": {"quantity": 2}}}"#;
     let (file, notes) = import(&[("app.json", app), ("Procfile", "worker: python bot.py")]);

@@ -40,6 +40,12 @@ pub enum Error {
         /// From 1.
         line: usize,
     },
+    /// A no-break space where YAML needs a space. The parser reads it as text, and often stops only in a later line.
+    #[error("expected a space, found a no-break space (U+00A0) at line {line}")]
+    NoBreakSpace {
+        /// From 1.
+        line: usize,
+    },
     /// More than any configuration holds.
     #[error("the text has {found} bytes, more than the limit of {MAX_BYTES}")]
     TooLong {
@@ -61,7 +67,7 @@ impl Error {
     pub fn line(&self) -> Option<usize> {
         match self {
             Self::Parse(error) => error.location().map(|location| location.line()),
-            Self::Tab { line } => Some(*line),
+            Self::Tab { line } | Self::NoBreakSpace { line } => Some(*line),
             Self::TooLong { .. } | Self::TooDeep | Self::TooLarge => None,
         }
     }
@@ -75,7 +81,8 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     let text = text.trim_start_matches(crate::text::MARK);
     let walk = Walk::default();
     walk.text(text)?;
-    walk.document(serde_yaml::Deserializer::from_str(text)).map_err(|error| tab(text, &error).unwrap_or(error))?;
+    let explained = |error| tab(text, &error).or_else(|| no_break_space(text, &error)).unwrap_or(error);
+    walk.document(serde_yaml::Deserializer::from_str(text)).map_err(explained)?;
     // Errors of a value know no line, so only a text that merges becomes one first.
     if has_merge_key(text)
         && let Ok(mut value) = serde_yaml::from_str::<Value>(text)
@@ -122,6 +129,18 @@ fn tab(text: &str, error: &Error) -> Option<Error> {
     let at = error.location()?;
     let found = text.lines().nth(at.line().checked_sub(1)?)?.chars().nth(at.column().checked_sub(1)?)?;
     (found == '\t').then_some(Error::Tab { line: at.line() })
+}
+
+/// The first line with a no-break space in its indentation, or after its dash or its key, if the text is no YAML
+/// but would be with plain spaces.
+fn no_break_space(text: &str, error: &Error) -> Option<Error> {
+    let is_faulty = |line: &str| {
+        let line = line.trim_start_matches([' ', '-']);
+        line.starts_with('\u{a0}') || line.split_once(':').is_some_and(|(_, value)| value.starts_with('\u{a0}'))
+    };
+    let line = text.lines().position(is_faulty).filter(|_| matches!(error, Error::Parse(_)))? + 1;
+    let repaired = text.replace('\u{a0}', " ");
+    Walk::default().document(serde_yaml::Deserializer::from_str(&repaired)).ok().map(|()| Error::NoBreakSpace { line })
 }
 
 /// The documents of a text, up to and including the first that is not YAML. A document of the wrong
@@ -385,6 +404,14 @@ mod tests {
         let error = from_str::<Value>("a:\n\tb: 1\n").expect_err("a tab");
         assert_eq!((error.line(), error.to_string().as_str()), (Some(2), "expected spaces, found a tab at line 2"));
         assert_eq!(from_str::<Value>("\u{feff}a: 1\nb: 2\n").expect("read")["b"], 2);
+    }
+
+    #[test]
+    fn a_no_break_space_is_named_only_if_it_is_the_cause() {
+        let error = from_str::<Value>("web:\n  image:\u{a0}nginx\n  ports: [80]\n").expect_err("a no-break space");
+        assert_eq!(error.to_string(), "expected a space, found a no-break space (U+00A0) at line 2");
+        assert!(matches!(from_str::<Value>("# note:\u{a0}x\na: [\n"), Err(Error::Parse(_))));
+        assert_eq!(from_str::<Value>("a: 1\u{a0}km\n").expect("read")["a"], "1\u{a0}km");
     }
 
     #[test]

@@ -13,6 +13,9 @@ rclone: docker.io/rclone/rclone:1.73.3
 builder: docker.io/heroku/builder:24
 # The run image that this builder names in /cnb/run.toml.
 builderRun: docker.io/heroku/heroku:24
+# Static sites are built in the first, and served by the second.
+node: docker.io/library/node:24.24.0-trixie-slim
+nginx: docker.io/library/nginx:1.30.9-alpine-slim
 
 # Add-ons, by major version.
 postgres:

@@ -61,6 +61,9 @@ spec:
                       prefix:
                         description: "The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`."
                         type: "string"
+                      version:
+                        description: "The version with which a deploy creates it, such as `\"18\"`. It does not change an add-on that exists."
+                        type: "string"
                     required:
                       - "kind"
                       - "name"
@@ -75,7 +78,7 @@ spec:
                         type: "string"
                       type: "array"
                     builder:
-                      description: "The builder image of buildpacks, or the frontend's image by digest."
+                      description: "The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest."
                       type: "string"
                     buildpacks:
                       description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
@@ -86,7 +89,7 @@ spec:
                       description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
                       type: "string"
                     env:
-                      description: "Build arguments, or the environment of buildpacks."
+                      description: "Build arguments, or the environment of buildpacks and of a static site's build."
                       items:
                         description: "An environment variable."
                         properties:
@@ -108,6 +111,19 @@ spec:
                       items:
                         type: "string"
                       type: "array"
+                    static:
+                      description: "How a static site is built and served. With `strategy: auto`, this key says that the source is one."
+                      properties:
+                        command:
+                          description: "The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any."
+                          type: "string"
+                        fallback:
+                          description: "The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app."
+                          type: "string"
+                        folder:
+                          description: "The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`."
+                          type: "string"
+                      type: "object"
                     strategy:
                       description: "What turns a source into an image."
                       enum:
@@ -115,6 +131,7 @@ spec:
                         - "dockerfile"
                         - "frontend"
                         - "buildpacks"
+                        - "static"
                       type: "string"
                     target:
                       description: "The stage to build."
@@ -328,6 +345,81 @@ spec:
                           - "max"
                           - "min"
                         type: "object"
+                      build:
+                        description: "Builds an image of its own from the app's source, instead of `image`. Equal builds share one image."
+                        properties:
+                          arch:
+                            description: "The architectures to build for, as one image. Default: those of the nodes."
+                            items:
+                              type: "string"
+                            type: "array"
+                          builder:
+                            description: "The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest."
+                            type: "string"
+                          buildpacks:
+                            description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
+                            items:
+                              type: "string"
+                            type: "array"
+                          context:
+                            description: "The folder to build, from the app's folder, such as `frontend` or `..`. Default: the app's folder."
+                            type: "string"
+                          dockerfile:
+                            description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                            type: "string"
+                          env:
+                            description: "Build arguments, or the environment of buildpacks and of a static site's build."
+                            items:
+                              description: "An environment variable."
+                              properties:
+                                name:
+                                  description: "Its name."
+                                  type: "string"
+                                value:
+                                  description: "Its value."
+                                  type: "string"
+                              required:
+                                - "name"
+                              type: "object"
+                            type: "array"
+                          root:
+                            description: "Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024."
+                            type: "boolean"
+                          secrets:
+                            description: "Config vars that the build may mount as secrets."
+                            items:
+                              type: "string"
+                            type: "array"
+                          static:
+                            description: "How a static site is built and served. With `strategy: auto`, this key says that the source is one."
+                            properties:
+                              command:
+                                description: "The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any."
+                                type: "string"
+                              fallback:
+                                description: "The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app."
+                                type: "string"
+                              folder:
+                                description: "The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`."
+                                type: "string"
+                            type: "object"
+                          strategy:
+                            description: "What turns a source into an image."
+                            enum:
+                              - "auto"
+                              - "dockerfile"
+                              - "frontend"
+                              - "buildpacks"
+                              - "static"
+                            type: "string"
+                          target:
+                            description: "The stage to build."
+                            type: "string"
+                          timeout:
+                            description: "How long a build may take. Default: `30m`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                        type: "object"
                       command:
                         description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
                         items:
@@ -411,6 +503,36 @@ spec:
                       once:
                         description: "Whether it runs to its end once, and again whenever it changes, instead of always."
                         type: "boolean"
+                      paths:
+                        description: "Paths of the app's hosts that lead to it, such as `/api`. The longest that matches a request wins."
+                        items:
+                          description: "A path of a host that leads to another process or port than the rest of that host."
+                          properties:
+                            path:
+                              description: "A prefix of whole segments: `/api` matches `/api` and `/api/users`, but not `/apis`."
+                              type: "string"
+                            port:
+                              description: "The port that requests go to. Default: the process's `port`."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            protocol:
+                              description: "What a process speaks on its port."
+                              enum:
+                                - "http"
+                                - "h2c"
+                              type: "string"
+                            site:
+                              description: "The site whose hosts have the path. Default: the app's own host and its domains."
+                              type: "string"
+                            strip:
+                              description: "Whether the process gets the request without the prefix, which is then in `X-Forwarded-Prefix`. Needs the edge."
+                              type: "boolean"
+                          required:
+                            - "path"
+                          type: "object"
+                        type: "array"
                       port:
                         description: "The port that it listens on, given as `PORT`; it gets a Service. Default: for `web` the image's, or 8080."
                         format: "int32"
@@ -1264,6 +1386,31 @@ spec:
                 observedRequest:
                   description: "The annotation `shpyrd.io/request` that it describes."
                   type: "string"
+                paths:
+                  description: "The paths of its hosts that lead to other processes."
+                  items:
+                    description: "What became of a path of the live release."
+                    properties:
+                      message:
+                        description: "Why it has no route."
+                        type: "string"
+                      path:
+                        description: "The prefix."
+                        type: "string"
+                      process:
+                        description: "The process type that it leads to."
+                        type: "string"
+                      strip:
+                        description: "Whether the process gets requests without the prefix."
+                        type: "boolean"
+                      url:
+                        description: "Where it is reached. Absent while it has no route."
+                        type: "string"
+                    required:
+                      - "path"
+                      - "process"
+                    type: "object"
+                  type: "array"
                 pendingImages:
                   description: "What the images of processes were resolved to, until the next release has them."
                   items:
@@ -2102,9 +2249,111 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                processes:
+                  description: "The images of the process types that have their own build."
+                  properties:
+                    images:
+                      description: "One entry for each image."
+                      items:
+                        description: "One image to build."
+                        properties:
+                          build:
+                            description: "How it is built."
+                            properties:
+                              arch:
+                                description: "The architectures to build for, as one image. Default: those of the nodes."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              builder:
+                                description: "The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest."
+                                type: "string"
+                              buildpacks:
+                                description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              context:
+                                description: "The folder to build, from the app's folder, such as `frontend` or `..`. Default: the app's folder."
+                                type: "string"
+                              dockerfile:
+                                description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                                type: "string"
+                              env:
+                                description: "Build arguments, or the environment of buildpacks and of a static site's build."
+                                items:
+                                  description: "An environment variable."
+                                  properties:
+                                    name:
+                                      description: "Its name."
+                                      type: "string"
+                                    value:
+                                      description: "Its value."
+                                      type: "string"
+                                  required:
+                                    - "name"
+                                  type: "object"
+                                type: "array"
+                              root:
+                                description: "Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024."
+                                type: "boolean"
+                              secrets:
+                                description: "Config vars that the build may mount as secrets."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              static:
+                                description: "How a static site is built and served. With `strategy: auto`, this key says that the source is one."
+                                properties:
+                                  command:
+                                    description: "The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any."
+                                    type: "string"
+                                  fallback:
+                                    description: "The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app."
+                                    type: "string"
+                                  folder:
+                                    description: "The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`."
+                                    type: "string"
+                                type: "object"
+                              strategy:
+                                description: "What turns a source into an image."
+                                enum:
+                                  - "auto"
+                                  - "dockerfile"
+                                  - "frontend"
+                                  - "buildpacks"
+                                  - "static"
+                                type: "string"
+                              target:
+                                description: "The stage to build."
+                                type: "string"
+                              timeout:
+                                description: "How long a build may take. Default: `30m`."
+                                pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                type: "string"
+                            type: "object"
+                          processes:
+                            description: "The process types that run it. The first names it."
+                            items:
+                              type: "string"
+                            type: "array"
+                        required:
+                          - "build"
+                          - "processes"
+                        type: "object"
+                      type: "array"
+                    skipsAppImage:
+                      description: "Whether the app's own image is not built, because no process type runs it."
+                      type: "boolean"
+                  type: "object"
                 pullSecret:
                   description: "The Secret for base images."
                   type: "string"
+                reusable:
+                  additionalProperties:
+                    type: "string"
+                  description: "The digests of such images of earlier builds, by the hash of their inputs."
+                  type: "object"
                 revision:
                   description: "The commit of a Git source, or the `ref` of an archive."
                   type: "string"
@@ -2117,7 +2366,7 @@ spec:
                         type: "string"
                       type: "array"
                     builder:
-                      description: "The builder image of buildpacks, or the frontend's image by digest."
+                      description: "The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest."
                       type: "string"
                     buildpacks:
                       description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
@@ -2128,7 +2377,7 @@ spec:
                       description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
                       type: "string"
                     env:
-                      description: "Build arguments, or the environment of buildpacks."
+                      description: "Build arguments, or the environment of buildpacks and of a static site's build."
                       items:
                         description: "An environment variable."
                         properties:
@@ -2150,6 +2399,19 @@ spec:
                       items:
                         type: "string"
                       type: "array"
+                    static:
+                      description: "How a static site is built and served. With `strategy: auto`, this key says that the source is one."
+                      properties:
+                        command:
+                          description: "The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any."
+                          type: "string"
+                        fallback:
+                          description: "The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app."
+                          type: "string"
+                        folder:
+                          description: "The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`."
+                          type: "string"
+                      type: "object"
                     strategy:
                       description: "What turns a source into an image."
                       enum:
@@ -2157,6 +2419,7 @@ spec:
                         - "dockerfile"
                         - "frontend"
                         - "buildpacks"
+                        - "static"
                       type: "string"
                     target:
                       description: "The stage to build."
@@ -2272,7 +2535,7 @@ spec:
                     type: "object"
                   type: "array"
                 digest:
-                  description: "The digest of its image."
+                  description: "The digest of `image`."
                   type: "string"
                 endedAt:
                   description: "When it ended."
@@ -2300,7 +2563,7 @@ spec:
                     - "reason"
                   type: "object"
                 image:
-                  description: "Its image, with the Procfile's process types."
+                  description: "The app's image, with the Procfile's process types. If that is not built, the first of `images` stands for it."
                   properties:
                     architectures:
                       description: "What it runs on."
@@ -2438,6 +2701,176 @@ spec:
                   required:
                     - "reference"
                   type: "object"
+                images:
+                  description: "The images of the process types that have their own build."
+                  items:
+                    description: "One image that was built."
+                    properties:
+                      image:
+                        description: "The image, by digest."
+                        properties:
+                          architectures:
+                            description: "What it runs on."
+                            items:
+                              type: "string"
+                            type: "array"
+                          config:
+                            description: "What else it says about running it. Without this, its commands run as they stand."
+                            properties:
+                              buildpacks:
+                                description: "Whether buildpacks made it."
+                                type: "boolean"
+                              cmd:
+                                description: "Its `CMD`."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              defaultProcess:
+                                description: "The one that they mark as the default."
+                                type: "string"
+                              entrypoint:
+                                description: "Its `ENTRYPOINT`."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              exposed:
+                                description: "The TCP ports of `EXPOSE`, the lowest first."
+                                items:
+                                  format: "int32"
+                                  type: "integer"
+                                type: "array"
+                              gid:
+                                description: "That of its group."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              healthCheck:
+                                description: "Its `HEALTHCHECK`."
+                                properties:
+                                  command:
+                                    description: "A command that exits with 0."
+                                    items:
+                                      type: "string"
+                                    type: "array"
+                                  disabled:
+                                    description: "Whether there is no check."
+                                    type: "boolean"
+                                  gracePeriod:
+                                    description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                  host:
+                                    description: "The host that `path` is asked for, with the headers that the edge sends. Default: for `web` the app's own."
+                                    type: "string"
+                                  interval:
+                                    description: "The time between two checks. Default: `10s`."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                  path:
+                                    description: "A path that is requested with `GET` on its port."
+                                    type: "string"
+                                  shutdownDelay:
+                                    description: "How long an instance with a port serves on before SIGTERM. Default: `5s`."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                  tcp:
+                                    description: "Whether the check is a TCP connection to its port."
+                                    type: "boolean"
+                                  timeout:
+                                    description: "How long a check may take. Default: `5s`."
+                                    pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                    type: "string"
+                                type: "object"
+                              home:
+                                description: "The home of a named user, unless the image sets `HOME`. For root, the `HOME` that it sets."
+                                type: "string"
+                              offered:
+                                description: "The process types that buildpacks offer, and that no Procfile names."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              port:
+                                description: "Its `ENV PORT`."
+                                format: "int32"
+                                type: "integer"
+                              setsForwardedAllowIps:
+                                description: "Whether its `ENV` sets `FORWARDED_ALLOW_IPS`."
+                                type: "boolean"
+                              uid:
+                                description: "The number of its `USER`, if it has one that is known."
+                                format: "int64"
+                                minimum: 0
+                                type: "integer"
+                              volumes:
+                                description: "The folders of `VOLUME`, without the system's own, such as `/run`."
+                                items:
+                                  type: "string"
+                                type: "array"
+                            type: "object"
+                          declared:
+                            description: "How its source closes the app, if it does."
+                            properties:
+                              access:
+                                description: "Who may open an app."
+                                enum:
+                                  - "public"
+                                  - "authenticated"
+                                  - "identified"
+                                type: "string"
+                              exposure:
+                                description: "From where an app is reached."
+                                enum:
+                                  - "external"
+                                  - "internal"
+                                type: "string"
+                              file:
+                                description: "Its path in the source."
+                                type: "string"
+                            required:
+                              - "file"
+                            type: "object"
+                          processes:
+                            additionalProperties:
+                              items:
+                                type: "string"
+                              type: "array"
+                            description: "Process types and their commands. An empty command is the image's own."
+                            type: "object"
+                          reference:
+                            description: "Its name and digest."
+                            type: "string"
+                          user:
+                            description: "Its `USER`."
+                            type: "string"
+                        required:
+                          - "reference"
+                        type: "object"
+                      inputs:
+                        description: "A keyed hash of the files and settings that it was built from."
+                        type: "string"
+                      processes:
+                        description: "The process types that run it."
+                        items:
+                          type: "string"
+                        type: "array"
+                      reused:
+                        description: "Whether it is the image of an earlier build, which had the same inputs."
+                        type: "boolean"
+                      strategy:
+                        description: "What turns a source into an image."
+                        enum:
+                          - "auto"
+                          - "dockerfile"
+                          - "frontend"
+                          - "buildpacks"
+                          - "static"
+                        type: "string"
+                    required:
+                      - "image"
+                      - "inputs"
+                      - "processes"
+                    type: "object"
+                  type: "array"
                 observedGeneration:
                   description: "The generation that this status describes."
                   format: "int64"
@@ -2502,6 +2935,7 @@ spec:
                     - "dockerfile"
                     - "frontend"
                     - "buildpacks"
+                    - "static"
                   type: "string"
                 totalSteps:
                   description: "How many steps it had."
@@ -2609,13 +3043,16 @@ spec:
                       prefix:
                         description: "The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`."
                         type: "string"
+                      version:
+                        description: "The version with which a deploy creates it, such as `\"18\"`. It does not change an add-on that exists."
+                        type: "string"
                     required:
                       - "kind"
                       - "name"
                     type: "object"
                   type: "array"
                 build:
-                  description: "The build that made the image."
+                  description: "The build that made its images."
                   format: "int64"
                   minimum: 0
                   type: "integer"
@@ -2852,6 +3289,81 @@ spec:
                           - "max"
                           - "min"
                         type: "object"
+                      build:
+                        description: "Builds an image of its own from the app's source, instead of `image`. Equal builds share one image."
+                        properties:
+                          arch:
+                            description: "The architectures to build for, as one image. Default: those of the nodes."
+                            items:
+                              type: "string"
+                            type: "array"
+                          builder:
+                            description: "The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest."
+                            type: "string"
+                          buildpacks:
+                            description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
+                            items:
+                              type: "string"
+                            type: "array"
+                          context:
+                            description: "The folder to build, from the app's folder, such as `frontend` or `..`. Default: the app's folder."
+                            type: "string"
+                          dockerfile:
+                            description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                            type: "string"
+                          env:
+                            description: "Build arguments, or the environment of buildpacks and of a static site's build."
+                            items:
+                              description: "An environment variable."
+                              properties:
+                                name:
+                                  description: "Its name."
+                                  type: "string"
+                                value:
+                                  description: "Its value."
+                                  type: "string"
+                              required:
+                                - "name"
+                              type: "object"
+                            type: "array"
+                          root:
+                            description: "Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024."
+                            type: "boolean"
+                          secrets:
+                            description: "Config vars that the build may mount as secrets."
+                            items:
+                              type: "string"
+                            type: "array"
+                          static:
+                            description: "How a static site is built and served. With `strategy: auto`, this key says that the source is one."
+                            properties:
+                              command:
+                                description: "The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any."
+                                type: "string"
+                              fallback:
+                                description: "The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app."
+                                type: "string"
+                              folder:
+                                description: "The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`."
+                                type: "string"
+                            type: "object"
+                          strategy:
+                            description: "What turns a source into an image."
+                            enum:
+                              - "auto"
+                              - "dockerfile"
+                              - "frontend"
+                              - "buildpacks"
+                              - "static"
+                            type: "string"
+                          target:
+                            description: "The stage to build."
+                            type: "string"
+                          timeout:
+                            description: "How long a build may take. Default: `30m`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                        type: "object"
                       command:
                         description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
                         items:
@@ -2935,6 +3447,36 @@ spec:
                       once:
                         description: "Whether it runs to its end once, and again whenever it changes, instead of always."
                         type: "boolean"
+                      paths:
+                        description: "Paths of the app's hosts that lead to it, such as `/api`. The longest that matches a request wins."
+                        items:
+                          description: "A path of a host that leads to another process or port than the rest of that host."
+                          properties:
+                            path:
+                              description: "A prefix of whole segments: `/api` matches `/api` and `/api/users`, but not `/apis`."
+                              type: "string"
+                            port:
+                              description: "The port that requests go to. Default: the process's `port`."
+                              format: "int32"
+                              maximum: 65535
+                              minimum: 1
+                              type: "integer"
+                            protocol:
+                              description: "What a process speaks on its port."
+                              enum:
+                                - "http"
+                                - "h2c"
+                              type: "string"
+                            site:
+                              description: "The site whose hosts have the path. Default: the app's own host and its domains."
+                              type: "string"
+                            strip:
+                              description: "Whether the process gets the request without the prefix, which is then in `X-Forwarded-Prefix`. Needs the edge."
+                              type: "boolean"
+                          required:
+                            - "path"
+                          type: "object"
+                        type: "array"
                       port:
                         description: "The port that it listens on, given as `PORT`; it gets a Service. Default: for `web` the image's, or 8080."
                         format: "int32"
@@ -3118,7 +3660,7 @@ spec:
                         description: "Its own image. Without one, it runs the app's."
                         properties:
                           image:
-                            description: "The image, by digest. The process's `image` has the name that it was resolved from."
+                            description: "The image, by digest. The process's `image` or `build` says where it comes from."
                             properties:
                               architectures:
                                 description: "What it runs on."
@@ -3554,13 +4096,16 @@ spec:
                           prefix:
                             description: "The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`."
                             type: "string"
+                          version:
+                            description: "The version with which a deploy creates it, such as `\"18\"`. It does not change an add-on that exists."
+                            type: "string"
                         required:
                           - "kind"
                           - "name"
                         type: "object"
                       type: "array"
                     build:
-                      description: "The build that made the image."
+                      description: "The build that made its images."
                       format: "int64"
                       minimum: 0
                       type: "integer"
@@ -3797,6 +4342,81 @@ spec:
                               - "max"
                               - "min"
                             type: "object"
+                          build:
+                            description: "Builds an image of its own from the app's source, instead of `image`. Equal builds share one image."
+                            properties:
+                              arch:
+                                description: "The architectures to build for, as one image. Default: those of the nodes."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              builder:
+                                description: "The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest."
+                                type: "string"
+                              buildpacks:
+                                description: "The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              context:
+                                description: "The folder to build, from the app's folder, such as `frontend` or `..`. Default: the app's folder."
+                                type: "string"
+                              dockerfile:
+                                description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                                type: "string"
+                              env:
+                                description: "Build arguments, or the environment of buildpacks and of a static site's build."
+                                items:
+                                  description: "An environment variable."
+                                  properties:
+                                    name:
+                                      description: "Its name."
+                                      type: "string"
+                                    value:
+                                      description: "Its value."
+                                      type: "string"
+                                  required:
+                                    - "name"
+                                  type: "object"
+                                type: "array"
+                              root:
+                                description: "Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024."
+                                type: "boolean"
+                              secrets:
+                                description: "Config vars that the build may mount as secrets."
+                                items:
+                                  type: "string"
+                                type: "array"
+                              static:
+                                description: "How a static site is built and served. With `strategy: auto`, this key says that the source is one."
+                                properties:
+                                  command:
+                                    description: "The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any."
+                                    type: "string"
+                                  fallback:
+                                    description: "The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app."
+                                    type: "string"
+                                  folder:
+                                    description: "The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`."
+                                    type: "string"
+                                type: "object"
+                              strategy:
+                                description: "What turns a source into an image."
+                                enum:
+                                  - "auto"
+                                  - "dockerfile"
+                                  - "frontend"
+                                  - "buildpacks"
+                                  - "static"
+                                type: "string"
+                              target:
+                                description: "The stage to build."
+                                type: "string"
+                              timeout:
+                                description: "How long a build may take. Default: `30m`."
+                                pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                type: "string"
+                            type: "object"
                           command:
                             description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
                             items:
@@ -3880,6 +4500,36 @@ spec:
                           once:
                             description: "Whether it runs to its end once, and again whenever it changes, instead of always."
                             type: "boolean"
+                          paths:
+                            description: "Paths of the app's hosts that lead to it, such as `/api`. The longest that matches a request wins."
+                            items:
+                              description: "A path of a host that leads to another process or port than the rest of that host."
+                              properties:
+                                path:
+                                  description: "A prefix of whole segments: `/api` matches `/api` and `/api/users`, but not `/apis`."
+                                  type: "string"
+                                port:
+                                  description: "The port that requests go to. Default: the process's `port`."
+                                  format: "int32"
+                                  maximum: 65535
+                                  minimum: 1
+                                  type: "integer"
+                                protocol:
+                                  description: "What a process speaks on its port."
+                                  enum:
+                                    - "http"
+                                    - "h2c"
+                                  type: "string"
+                                site:
+                                  description: "The site whose hosts have the path. Default: the app's own host and its domains."
+                                  type: "string"
+                                strip:
+                                  description: "Whether the process gets the request without the prefix, which is then in `X-Forwarded-Prefix`. Needs the edge."
+                                  type: "boolean"
+                              required:
+                                - "path"
+                              type: "object"
+                            type: "array"
                           port:
                             description: "The port that it listens on, given as `PORT`; it gets a Service. Default: for `web` the image's, or 8080."
                             format: "int32"
@@ -4063,7 +4713,7 @@ spec:
                             description: "Its own image. Without one, it runs the app's."
                             properties:
                               image:
-                                description: "The image, by digest. The process's `image` has the name that it was resolved from."
+                                description: "The image, by digest. The process's `image` or `build` says where it comes from."
                                 properties:
                                   architectures:
                                     description: "What it runs on."

@@ -68,6 +68,16 @@ values:
     optional: true
     default: $images.builderRun
     description: Run image that this builder names, for `images list` and bundles only; builds pull it under the builder's name for it, through registries.mirrors
+  apps.static.nodeImage:
+    type: image
+    optional: true
+    default: $images.node
+    description: Image with Node.js, npm and Corepack in which static sites are built; empty means none
+  apps.static.nginxImage:
+    type: image
+    optional: true
+    default: $images.nginx
+    description: Image with nginx 1.20 or later that serves static sites; if it is empty, none is detected
   apps.sizes:
     type: map
     format: sizes

@@ -2,8 +2,10 @@
 //! files.
 //!
 //! The reader of a format takes [`Node`]s out of a [`Source`], and writes them into the [`Plan`]. What no reader has
-//! taken or named is named at the end, so no key is lost in silence.
+//! taken or named is named at the end, so no key is lost in silence. A Compose project also gets an [`account`] of all
+//! its parts, from which its [`Summary`] says whether it is whole.
 
+pub(crate) mod account;
 mod amounts;
 pub(crate) mod api;
 pub(crate) mod catalogue;
@@ -28,17 +30,16 @@ mod words;
 use std::collections::BTreeMap;
 
 use bko_apps_core::foreign_files::{self, Format};
+use indexmap::IndexSet;
 
+use self::choice::Databases;
+use self::compose::project::{Project, found};
 use self::folder::{Folder, IsExecutable, List, Load, load_text};
 use self::node::Node;
 pub(crate) use self::note::{Note, report};
 use self::plan::{Plan, Volume};
 use self::source::Source;
 pub(crate) use self::summary::Summary;
-
-/// Compose lays the first of these over its file.
-const OVERRIDES: [&str; 4] =
-    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
 /// What the user has chosen.
 #[derive(Default)]
@@ -47,6 +48,8 @@ pub(crate) struct Request<'a> {
     pub(crate) from: &'a [String],
     /// Which of several services is the app.
     pub(crate) service: Option<&'a str>,
+    /// Which databases of a Compose file stay processes, and which become add-ons.
+    pub(crate) databases: Databases,
     /// The app's name. It wins over that of the files.
     pub(crate) name: Option<&'a str>,
     /// The name if there is no other.
@@ -85,14 +88,19 @@ pub(crate) struct Converted {
     pub(crate) summary: Summary,
 }
 
+#[cfg(test)]
+fn from_files(name: &str, files: &BTreeMap<String, String>) -> Result<Converted, String> {
+    convert(name, files, Databases::default())
+}
+
 /// Converts a Compose file or a template for the app `name`. `files` maps relative paths to their text.
-pub(crate) fn from_files(name: &str, files: &BTreeMap<String, String>) -> Result<Converted, String> {
+pub(crate) fn convert(name: &str, files: &BTreeMap<String, String>, databases: Databases) -> Result<Converted, String> {
     let load = |path: &str| files.get(path).map(|text| Ok::<_, std::io::Error>(text.as_bytes().to_vec()));
     let list = |folder: &str| {
         let inside = files.keys().filter_map(|path| folder::relative(folder, path));
         Vec::from_iter(inside.map(str::to_owned))
     };
-    let request = Request { name: Some(name), list: Some(&list), is_standalone: true, ..Request::default() };
+    let request = Request { name: Some(name), databases, list: Some(&list), is_standalone: true, ..Request::default() };
     match import(&request, &load)? {
         Some(Imported { text, summary: Some(summary), .. }) => Ok(Converted { text, summary }),
         _ => Err("expected a Compose file with the name compose.yaml or docker-compose.yml".into()),
@@ -107,22 +115,25 @@ pub(crate) fn import(request: &Request<'_>, load: Load<'_>) -> Result<Option<Imp
 
 /// The folder's other foreign files. An `app.json` that seems to be another tool's is one, since that is a guess.
 pub(crate) fn unread(read: &[String], load: Load<'_>) -> Vec<String> {
-    let mut found = Vec::from_iter(foreign_files::find(|name| load_text(load, name)).into_iter().map(|(name, _)| name));
-    if !found.contains(&"app.json") && load("app.json").is_some() {
-        found.push("app.json");
+    let mut names = Vec::from_iter(foreign_files::find(|name| load_text(load, name)).into_iter().map(|(name, _)| name));
+    if !names.contains(&"app.json") && load("app.json").is_some() {
+        names.push("app.json");
     }
-    found.into_iter().map(str::to_owned).filter(|name| !read.contains(name)).collect()
+    let all =
+        IndexSet::<_>::from_iter(names.into_iter().map(str::to_owned).chain(found::all(&Folder::of("", None, load))));
+    all.into_iter().filter(|name| !read.contains(name)).collect()
 }
 
-/// One file, or two that belong together.
+/// The files that belong together.
 fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String> {
     let mut files = Vec::from_iter(request.from.iter().map(String::as_str));
     if files.is_empty() {
         files = match *foreign_files::find(|name| load_text(load, name)) {
-            [] => Vec::new(),
             [(app, Format::AppJson), (manifest, Format::HerokuYml), ..] => vec![app, manifest],
-            [(file, Format::Compose), ..] => {
-                [file].into_iter().chain(OVERRIDES.into_iter().find(|name| load(name).is_some())).collect()
+            [] | [(_, Format::Compose), ..] => {
+                let mut folder = Folder::of("", None, load);
+                folder.is_standalone = request.is_standalone;
+                return found::choose(&folder);
             }
             [(file, _), ..] => vec![file],
         };
@@ -135,51 +146,64 @@ fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String>
 }
 
 fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Result<Imported, String> {
-    let read = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
-    let mut plan = Plan::new(&read);
     let mut folder = Folder::of(sources.first().map_or("", |source| &source.file), request.service, load);
-    if request.from.is_empty() {
-        folder.found.clone_from(&read);
-    }
+    folder.databases.clone_from(&request.databases);
     folder.list = request.list;
     folder.is_executable = request.is_executable;
     folder.is_standalone = request.is_standalone;
-    let planned = plan_by(sources, &mut folder, &mut plan);
+    let chosen = Vec::from_iter(sources.iter().map(|source| source.file.clone()));
+    let is_compose = sources.iter().all(|source| source.format == Format::Compose);
+    let project = is_compose.then(|| Project::load(sources, &folder)).transpose()?;
+    // A project has its own copies of the chosen files.
+    let sources = project.as_ref().map_or_else(|| Vec::from_iter(sources), |project| project.sources().collect());
+    let read = chosen.iter().chain(sources.iter().map(|source| &source.file));
+    let read = Vec::from_iter(IndexSet::<_>::from_iter(read).into_iter().cloned());
+    let mut plan = Plan::new(&read);
+    let planned = match &project {
+        Some(project) => {
+            name_procfile(&project.top(), &folder);
+            compose::read(project, &folder, &mut plan)
+        }
+        None => plan_by(&sources, &folder, &mut plan),
+    };
     folder.check()?;
-    planned.map_err(|why| format!("{}: {why}", read.join(" and ")))?;
+    planned.map_err(|why| format!("{}: {why}", chosen.join(" and ")))?;
     let unread = unread(&read, load);
-    let mut imported = plan.finish(request, sources.iter().flat_map(Source::notes).collect());
+    let mut imported = plan.finish(request, sources.into_iter().flat_map(Source::notes).collect());
     if imported.image.is_none() && imported.summary.is_none() {
         imported.notes.extend(classic::notes(&imported.text, load));
     }
     Ok(Imported { read, unread, ..imported })
 }
 
-fn plan_by<'a>(sources: &'a [Source], folder: &mut Folder<'a>, plan: &mut Plan) -> Result<(), String> {
+fn name_procfile(top: &Node<'_>, folder: &Folder<'_>) {
+    if folder.exists("Procfile") {
+        top.remark("a build also reads the Procfile, so its process types run too; delete it if it is stale");
+    }
+}
+
+/// Reads any format but Compose.
+fn plan_by(sources: &[&Source], folder: &Folder<'_>, plan: &mut Plan) -> Result<(), String> {
     let tops = Vec::from_iter(sources.iter().map(|source| (source.format, source.top())));
-    if folder.service.is_some() && !matches!(tops.first(), Some((Format::Render | Format::Compose, _))) {
+    if folder.service.is_some() && !matches!(tops.first(), Some((Format::Render, _))) {
         return Err("there is only one app, so omit --service".into());
     }
-    if let Some((Format::Fly | Format::Render | Format::Compose, top)) = tops.first()
-        && folder.exists("Procfile")
-    {
-        top.remark("a build also reads the Procfile, so its process types run too; delete it if it is stale");
+    if !folder.databases.0.is_empty() {
+        return Err("--as-process and --as-addon are only for a Compose file".into());
+    }
+    if let Some((Format::Fly | Format::Render, top)) = tops.first() {
+        name_procfile(top, folder);
     }
     match tops.as_slice() {
         [(Format::Fly, top)] => fly::read(top, folder, plan),
         [(Format::Render, top)] => return render::read(top, folder, plan),
-        [(Format::Compose, top)] => return compose::read(top, folder, plan),
-        [(Format::Compose, top), (Format::Compose, overriding)] => {
-            folder.overriding = Some(overriding.clone());
-            return compose::read(top, folder, plan);
-        }
         [(Format::AppJson, app)] => heroku::read(Some(app), None, folder, plan),
         [(Format::HerokuYml, manifest)] => heroku::read(None, Some(manifest), folder, plan),
         [(Format::AppJson, app), (Format::HerokuYml, manifest)]
         | [(Format::HerokuYml, manifest), (Format::AppJson, app)] => {
             heroku::read(Some(app), Some(manifest), folder, plan);
         }
-        _ => return Err("only app.json and heroku.yml, or two Compose files, can be imported together".into()),
+        _ => return Err("only app.json and heroku.yml, or Compose files, can be imported together".into()),
     }
     Ok(())
 }

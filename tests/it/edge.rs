@@ -147,6 +147,19 @@ fn sites_find_their_middlewares_and_services_and_no_public_app_needs_a_plugin() 
 }
 
 #[test]
+fn a_path_matches_whole_segments_and_each_number_of_them_can_be_stripped() {
+    let rendered = apps(&[DOMAIN]);
+    assert_eq!(file(&rendered, "static.yaml")["providers"]["kubernetesIngress"]["strictPrefixMatching"], true);
+    let dynamic = file(&rendered, "dynamic.yaml");
+    let middleware = |name: &str| &dynamic["http"]["middlewares"][name.trim_end_matches("@file")];
+    assert_eq!(middleware(provided::MALFORMED)["ipAllowList"]["rejectStatusCode"], 400);
+    for count in 1..=bko_apps_core::paths::MOST_SEGMENTS {
+        let regex = &middleware(&provided::strip_prefix(count))["stripPrefixRegex"]["regex"];
+        assert_eq!(*regex, json!([format!("^(/[^/]+){{{count}}}")]));
+    }
+}
+
+#[test]
 fn an_ending_pod_stays_ready_for_as_long_as_it_takes_connections() {
     assert_eq!(file(&apps(&[]), "static.yaml")["ping"]["terminatingStatusCode"], 204);
 }

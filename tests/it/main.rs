@@ -26,6 +26,7 @@ mod cli;
 mod clouds;
 mod combined;
 mod companion;
+mod compose_oracle;
 mod config;
 mod console;
 mod daemons;

@@ -42,7 +42,8 @@ fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
         ["images.registry=r.example", "imagePullSecrets=login", "apps.addons.images.redis.8=r.example/team/kv:8"];
     let config = configuration(&apps(&mirror)).unwrap();
     assert_eq!(config.addons.redis["8"], format!("{RELAYED}/kv:8"));
-    for (image, port) in [(&config.buildctl_image, 5001), (&config.builder, 5002)] {
+    let (node, nginx) = (&config.static_images.node, &config.static_images.nginx);
+    for (image, port) in [(&config.buildctl_image, 5001), (&config.builder, 5002), (node, 5002), (nginx, 5002)] {
         assert!(image.starts_with(&format!("registry.bko-apps.svc:{port}/")), "{image}");
     }
 
@@ -55,11 +56,12 @@ fn a_mirror_with_a_login_is_relayed_unless_the_registry_is_external() {
 }
 
 #[test]
-fn the_daemon_of_a_preview_reaches_no_relayed_image_but_the_default_builder() {
+fn the_daemon_of_a_preview_reaches_no_relayed_image_but_those_of_builds() {
     let (mirror, login) = ("images.registry=r.example", "imagePullSecrets=login");
     for (set, want) in [
         (&["apps.privateImages.list=r.example/team/postgres:17"][..], false),
         (&[mirror, login], true),
+        (&[mirror, login, "apps.builder="], true),
         (&[mirror, login, "apps.registry.external=r.example/apps"], false),
     ] {
         let rendered = apps(set);

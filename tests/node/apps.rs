@@ -45,6 +45,7 @@ mod pushes;
 pub(crate) mod registry;
 pub(crate) mod rehearsals;
 mod released;
+pub(crate) mod repositories;
 mod restore;
 mod restore_point;
 mod room;
@@ -159,12 +160,18 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
         test!(integrations::majors::the_default_versions_run_and_data_moves_up),
         test!(integrations::metrics_server::instances_follow_the_load),
     ];
+    let repositories = vec![
+        test!(repositories::vite_and_django_behind_traefik),
+        test!(repositories::php_fpm_behind_nginx),
+        test!(repositories::static_sites::need_no_dockerfile),
+    ];
     let groups = [
         (Part::Soak, 1200, soak),
         (Part::Backups, 1200, backups),
         (Part::Machines, 2400, one_server.map(Test::on_k3s).into()),
         (Part::Machines, 7000, unattended.map(Test::on_k3s).into()),
         (Part::Integrations, 1200, integrations),
+        (Part::Apps, 1200, repositories),
         (Part::Apps, 3000, vec![test!(stacks::compose_files_run_and_come_back)]),
     ];
     let guards = groups.into_iter().flat_map(|(part, seconds, stories)| {

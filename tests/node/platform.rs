@@ -9,7 +9,7 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::apps::edge::Length;
-use crate::apps::{console, drains, edge, metrics, rehearsals, stacks};
+use crate::apps::{console, drains, edge, metrics, rehearsals, repositories, stacks};
 use crate::main_job::installed;
 
 pub(crate) fn tests() -> Vec<Test<Node>> {
@@ -22,6 +22,7 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
             console::stories(world, CancellationToken::new().drop_guard()).await
         }),
         case("requests_are_measured", async |world| metrics::story(world, Length::Short).await),
+        case("two_builds_share_a_host", repositories::short::two_builds_share_a_host),
     ]
 }
 

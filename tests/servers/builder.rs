@@ -3,8 +3,10 @@
 mod architectures;
 mod buildpacks;
 mod chosen;
+mod images;
 mod launcher;
 mod servers;
+mod static_site;
 mod stores;
 mod user;
 mod world;

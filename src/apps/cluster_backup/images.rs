@@ -76,9 +76,9 @@ fn needed(project: &ProjectState) -> Vec<(String, &str)> {
         let name = format!("the image of v{}", release.number);
         needed.extend(release.images().into_iter().map(|image| (name.clone(), image.reference.as_str())));
     }
-    let built = project.build(status.latest_build).and_then(|build| build.status.as_ref()?.image.as_ref());
+    let built = project.build(status.latest_build).and_then(|build| build.status.as_ref());
     let pinned = status.image.as_ref().map(|pinned| &pinned.image);
-    for image in built.into_iter().chain(pinned) {
+    for image in built.into_iter().flat_map(|status| status.all_images()).chain(pinned) {
         let mut released = project.releases.iter().flat_map(|release| release.images());
         if released.all(|old| old.reference != image.reference) {
             needed.push(("the image of the next release".to_owned(), image.reference.as_str()));

@@ -107,9 +107,9 @@ pub(crate) struct Ticket(pub(crate) Build);
 
 impl From<Build> for Ticket {
     fn from(mut build: Build) -> Self {
-        (build.spec.source, build.spec.settings) = Default::default();
+        (build.spec.source, build.spec.settings, build.spec.processes, build.spec.reusable) = Default::default();
         if let Some(status) = &mut build.status {
-            (status.steps, status.image, status.failure) = Default::default();
+            (status.steps, status.image, status.images, status.failure) = Default::default();
             status.conditions.retain(|condition| condition.type_ == bko_apps_core::queue::STALLED);
         }
         Self(build)

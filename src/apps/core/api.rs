@@ -17,6 +17,7 @@ mod image;
 mod mariadb;
 mod preview;
 mod process;
+mod process_builds;
 mod rehearsal;
 mod release;
 mod report;
@@ -40,6 +41,7 @@ pub use image::*;
 pub use mariadb::*;
 pub use preview::*;
 pub use process::*;
+pub use process_builds::*;
 pub use rehearsal::*;
 pub use release::*;
 pub use report::*;
@@ -70,7 +72,7 @@ pub mod label {
     pub const SCRATCH: &str = "shpyrd.io/scratch";
     /// The process type. The pods of a build have none.
     pub const PROCESS: &str = "shpyrd.io/process";
-    /// On the objects in a project that lead to a site or to public ports: `site` or `ports`.
+    /// On the objects in a project that lead to a site, a path or public ports: `site`, `path` or `ports`.
     pub(crate) const ENTRANCE: &str = "shpyrd.io/entrance";
     /// The number of a release.
     pub const RELEASE: &str = "shpyrd.io/release";

@@ -160,6 +160,13 @@ impl Binding {
         self.addon_kind() == Some(kind) && self.name == name
     }
 
+    /// The spec with which a deploy creates its add-on, if that does not exist.
+    pub fn new_spec(&self) -> Map<String, Value> {
+        let mut spec = self.addon_kind().map(AddonKind::default_spec).unwrap_or_default();
+        spec.extend(self.version.clone().map(|version| ("version".to_owned(), version.into())));
+        spec
+    }
+
     /// The names of its variables.
     pub fn variables(&self) -> Vec<String> {
         self.sources().into_iter().map(|(name, ..)| name).collect()
@@ -208,6 +215,12 @@ pub fn check(bindings: &[Binding]) -> Result<(), String> {
             let want = format!("use up to {LONGEST_PREFIX} letters, digits and _, starting with a letter");
             return Err(format!("\"{}\" is not a valid prefix: {want}", shown(prefix)));
         }
+        let is_version = |text: &str| text.len() <= 8 && text.split('.').all(|part| part.parse::<u8>().is_ok());
+        let has_server = binding.addon_kind().is_some_and(AddonKind::has_server);
+        if let Some(version) = binding.version.as_ref().filter(|version| !has_server || !is_version(version)) {
+            let want = "use a number such as \"18\", and none for a bucket";
+            return Err(format!("\"{}\" is not a valid version of {binding}: {want}", shown(version)));
+        }
         for name in binding.variables() {
             if let Some(other) = givers.insert(name.clone(), binding) {
                 return Err(format!("{other} and {binding} both set {name}: give one of them another prefix"));
@@ -227,7 +240,7 @@ mod tests {
     use super::*;
 
     fn binding(kind: &str, name: &str, prefix: Option<&str>) -> Binding {
-        Binding { kind: kind.into(), name: name.into(), prefix: prefix.map(Into::into) }
+        Binding { kind: kind.into(), name: name.into(), prefix: prefix.map(Into::into), version: None }
     }
 
     #[test]
@@ -235,6 +248,17 @@ mod tests {
         let want = ["JOBS_URL", "JOBS_HOST", "JOBS_PORT", "JOBS_PASSWORD"];
         assert_eq!(binding("Redis", "queue", Some("jobs")).variables(), want);
         assert!(binding("ObjectBucket", "files", Some("AWS")).variables().contains(&"AWS_ACCESS_KEY_ID".into()));
+    }
+
+    #[test]
+    fn a_version_reaches_the_spec_of_a_new_add_on() {
+        let of = |kind: &str, version: &str| Binding { version: Some(version.into()), ..binding(kind, "db", None) };
+        assert_eq!(of("Postgres", "18").new_spec()["version"], "18");
+        assert_eq!(binding("Redis", "db", None).new_spec(), AddonKind::Redis.default_spec());
+        assert_eq!(check(&[of("MariaDB", "11.8")]), Ok(()));
+        for wrong in [of("Postgres", "latest"), of("ObjectBucket", "1")] {
+            assert!(check(&[wrong]).unwrap_err().contains("is not a valid version"));
+        }
     }
 
     #[test]

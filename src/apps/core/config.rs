@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub use self::addons::{Addons, Images};
 pub use self::place::Place;
 use crate::api::Access;
+use crate::default_images::DEFAULT_IMAGES;
 use crate::edge::Edge;
 use crate::quantity::{Amounts, millis};
 
@@ -31,6 +32,21 @@ pub const STORE: &str = "https://registry.bko-apps.svc:5001";
 pub const STORE_PROXY: &str = "/api/v1/namespaces/bko-apps/services/https:registry:5001/proxy";
 /// The audience of the token with which a build calls the farm.
 pub const AUDIENCE: &str = "bko-route";
+
+/// The images for static sites. An empty name stands for none.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct StaticImages {
+    /// Builds them.
+    pub node: String,
+    /// Serves them.
+    pub nginx: String,
+}
+
+impl Default for StaticImages {
+    fn default() -> Self {
+        Self { node: DEFAULT_IMAGES.node.clone(), nginx: DEFAULT_IMAGES.nginx.clone() }
+    }
+}
 
 /// The settings. Unknown fields are passed over, since the installation may be of a later version.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
@@ -61,6 +77,11 @@ pub struct Config {
     pub ca_bundle: String,
     /// The builder of `buildpacks` for apps that name none; empty for none.
     pub builder: String,
+    /// The images for static sites.
+    pub static_images: StaticImages,
+    /// The memory limit of a build daemon. Empty for none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub daemon_memory: String,
     /// Builds at once in the cluster.
     pub max_builds: usize,
     /// Whether an App that names no architecture is built for all of the nodes', and not only for that of most.
@@ -271,7 +292,9 @@ impl Default for Config {
             http_registries: Vec::new(),
             mirrors: BTreeMap::new(),
             ca_bundle: String::new(),
-            builder: crate::default_images::DEFAULT_IMAGES.builder.clone(),
+            builder: DEFAULT_IMAGES.builder.clone(),
+            static_images: StaticImages::default(),
+            daemon_memory: String::new(),
             max_builds: 8,
             all_architectures: false,
             standby_seconds: 900,

@@ -15,6 +15,8 @@ pub(crate) static DEFAULT_IMAGES: LazyLock<DefaultImages> = LazyLock::new(|| yam
 #[derive(Default, Deserialize)]
 pub(crate) struct DefaultImages {
     pub(crate) builder: String,
+    pub(crate) node: String,
+    pub(crate) nginx: String,
     pub(crate) postgres: BTreeMap<String, String>,
     pub(crate) cnpg: BTreeMap<String, String>,
     pub(crate) mariadb: BTreeMap<String, String>,

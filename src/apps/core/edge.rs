@@ -46,7 +46,8 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 pub const SIDE_ROUTE_LABEL: &str = "shpyrd.io/side-route";
 /// On the objects of a site's route: the name of the site. Each site has its own Ingress, Service and EndpointSlice.
 pub(crate) const SITE_LABEL: &str = "shpyrd.io/site";
-/// On the same objects: the name of the app, by which the controller finds the routes of sites that the App has lost.
+/// On the same objects, and on those of paths: the name of the app, by which the controller finds those that the App
+/// has lost.
 pub const SITE_OF_LABEL: &str = "shpyrd.io/site-of";
 
 /// What the installer's file gives Traefik, as an Ingress or a Service names it.
@@ -77,6 +78,8 @@ pub mod provided {
     pub const TO_WWW: &str = "to-www@file";
     /// Redirects `www.HOST` to `HOST`.
     pub const TO_APEX: &str = "to-apex@file";
+    /// Answers every request with 400.
+    pub const MALFORMED: &str = "malformed@file";
     /// The Service that leads to the console's answers to challenges.
     pub const CONSOLE_SERVICE: &str = "console";
     /// The Service without endpoints, for a route that a middleware answers.
@@ -85,6 +88,11 @@ pub mod provided {
     pub const KEPT: &str = "kept@file";
     /// The transport that opens a connection for each request.
     pub const FRESH: &str = "fresh@file";
+
+    /// The middleware that removes so many segments from the start of a path.
+    pub fn strip_prefix(segments: usize) -> String {
+        format!("prefix-{segments}@file")
+    }
 
     /// The middleware that an access needs before all others.
     pub const fn sign_in(access: Access) -> Option<&'static str> {
@@ -164,6 +172,13 @@ pub(crate) fn site_route_name(app: &str, site: &str) -> String {
     format!("site-{}-{}-{}", owner_hash(&service_name(app)), cut(site, 26), &hash[..10])
 }
 
+/// The name of a path's Service and EndpointSlice. It begins like that of a site, so its requests count as the app's.
+pub(crate) fn path_service_name(app: &str, site: Option<&str>, path: &str) -> String {
+    let hash = hex::encode(Sha256::digest(format!("{}{path}", site.unwrap_or_default())));
+    // This is longer than the name of any site.
+    site_route_name(app, &format!("path-{}", &hash[..20]))
+}
+
 /// Long enough that nobody finds an app's name with the hash of another, and so reads its requests.
 const OWNER_HASH_LENGTH: usize = 20;
 
@@ -171,8 +186,8 @@ fn owner_hash(service: &str) -> String {
     hex::encode(&Sha256::digest(service)[..OWNER_HASH_LENGTH / 2])
 }
 
-/// What the names of the services of all sites of one app begin with, and those of no other app. `service` is the
-/// app's [`service_name`], or the service of one of its sites.
+/// What the names of the services of all sites and paths of one app begin with, and those of no other app. `service`
+/// is the app's [`service_name`], or the service of one of its sites.
 pub fn site_service_prefix(service: &str) -> String {
     let start = format!("{NAMESPACE}-site-");
     let named = service.strip_prefix(&start).and_then(|rest| rest.get(..OWNER_HASH_LENGTH));

@@ -71,6 +71,11 @@ pub fn with_procfile(mut image: Image, procfile: &BTreeMap<String, String>) -> I
     image
 }
 
+/// Whether an image is that of a static site, by the command that the platform has given it.
+pub(crate) fn is_static_site(image: &Image) -> bool {
+    image.config.as_ref().is_some_and(|config| config.cmd == ["sh", crate::job::STATIC_START])
+}
+
 /// Checks that an image can run on nodes of these architectures. Whether it may have root is decided for each release.
 ///
 /// # Errors

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{BuildFailure, BuildPhase, BuildSettings, Declared, Source, Step, Strategy};
+use crate::api::{BuildFailure, BuildPhase, BuildSettings, Declared, ProcessBuilds, Source, Step, Strategy};
+use crate::config::StaticImages;
 use crate::settings_file::source::SourceFile;
 
 /// The container that builds.
@@ -28,13 +29,15 @@ pub const GIT: &str = "/run/bko/git";
 pub const GIT_USER: &str = "x-access-token";
 /// The file `.dockerconfigjson`, if the App names a pull secret.
 pub const PULL: &str = "/run/bko/pull";
+/// The script that starts the server in the image of a static site.
+pub const STATIC_START: &str = "/etc/nginx/start.sh";
 /// The kubelet keeps so many bytes of a termination message in a pod with two containers.
 pub const LONGEST_REPORT: usize = 4096;
 /// How long the source store holds the call of a pod that stands by for its [`Order`].
 pub const LONGEST_POLL: Duration = Duration::from_secs(25);
 
 /// The names under which Dockerfiles and buildpacks look for the commit.
-const COMMIT: [&str; 3] = ["REVISION", "SOURCE_VERSION", "SOURCE_COMMIT"];
+pub const COMMIT: [&str; 3] = ["REVISION", "SOURCE_VERSION", "SOURCE_COMMIT"];
 
 /// What to build.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -46,8 +49,23 @@ pub struct Order {
     pub revision: Option<String>,
     /// How. `arch` is resolved.
     pub settings: BuildSettings,
+    /// The images of the process types that have their own build.
+    #[serde(default)]
+    pub processes: ProcessBuilds,
+    /// The digests of such images of earlier builds, by the hash of their inputs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub reusable: BTreeMap<String, String>,
+    /// How many images may be built at once. 0 counts as 1.
+    #[serde(default)]
+    pub parallel: usize,
     /// The installation's builder for buildpacks.
     pub default_builder: Option<String>,
+    /// The installation's images for static sites.
+    #[serde(default)]
+    pub static_images: StaticImages,
+    /// Whether the app may rely on buildpacks. Then `strategy: auto` detects no static site in its main image.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prefers_buildpacks: bool,
     /// The name to push, with a tag.
     pub image: String,
     /// The farm's routing API.
@@ -93,12 +111,15 @@ impl Order {
     }
 }
 
-/// What came of it: the container's termination message, as JSON. It has a digest or a failure.
+/// What came of it: the container's termination message, as JSON. It has digests or a failure.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Report {
-    /// Of the image that was pushed.
+    /// Of the app's image, if that was pushed.
     pub digest: Option<String>,
+    /// One for each image of [`Order::processes`], in that order. They are only in the printed report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<ImageReport>,
     /// Why none was.
     pub failure: Option<BuildFailure>,
     /// What was used.
@@ -122,6 +143,38 @@ pub struct Report {
     pub total_steps: u32,
     /// How many came from the cache.
     pub cached_steps: u32,
+}
+
+/// What came of the image of process types.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct ImageReport {
+    /// Its digest.
+    pub digest: String,
+    /// What was used.
+    pub strategy: Option<Strategy>,
+    /// A keyed hash of the files and settings that it is built from.
+    pub inputs: String,
+    /// Whether an earlier build has made it of the same inputs.
+    pub reused: bool,
+    /// The Procfile in its context, if buildpacks have built it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub procfile: BTreeMap<String, String>,
+}
+
+/// What the app's own image is called beside those of its processes. No process type can have this name.
+pub const APP_IMAGE: &str = "(app)";
+
+/// What each line about one of several images begins with, after its [`prefix`].
+pub fn image_mark(image: &str) -> String {
+    format!("[{image}] ")
+}
+
+/// The image that a line without its [`prefix`] is about, if it names one, and the rest of the line.
+pub fn split_image(text: &str) -> (Option<&str>, &str) {
+    let marked = text.strip_prefix('[').and_then(|rest| rest.split_once("] "));
+    let marked = marked.filter(|(image, _)| *image == APP_IMAGE || crate::validate::process_type(image).is_ok());
+    marked.map_or((None, text), |(image, rest)| (Some(image), rest))
 }
 
 const PREFIXES: [(BuildPhase, &str); 3] =
@@ -157,8 +210,8 @@ pub const IMAGE_PUSHED: &str = "pushed the image; ";
 /// What the last line of a build that has succeeded begins with. Its [`Report`] follows, about a second before the
 /// kubelet tells of it. No step can print such a line, since all others begin with a [`prefix`].
 pub const REPORT: &str = "report | ";
-/// The kubelet counts the pieces of a long line as lines. A report with settings has up to seven of 8 KiB.
-pub const REPORT_PIECES: i64 = 12;
+/// The kubelet counts the pieces of a long line as lines. A report with settings and the most images has 14 of 8 KiB.
+pub const REPORT_PIECES: i64 = 16;
 
 /// The report with which a log ends, if it does.
 pub fn printed_report(log: &str) -> Option<Report> {

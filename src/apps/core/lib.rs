@@ -20,13 +20,14 @@
 //! | `priority` | the PriorityClass of each pod |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
-//! | [`sites`], [`public_ports`] | further public hosts of an app; the TCP and UDP ports that it is granted |
+//! | [`sites`], [`paths`], [`public_ports`] | further public hosts of an app, and parts of hosts; the TCP and UDP ports that it is granted |
 //! | [`affinity`] | the Service of each instance, for sticky sessions |
 //! | [`job`] | what the controller and a build's Job tell each other |
 //! | `no_cache` | a request to build once without the cache |
 //! | [`buildpacks`] | the names by which buildpacks are chosen |
 //! | [`foreign_files`] | the names of other platforms' files |
 //! | [`schedule`] | when a process type runs, and the requests to start and to stop a run |
+//! | [`static_site`] | which sources are static sites, and how they are built |
 //! | [`stores`] | what buildpacks keep from build to build |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
@@ -79,6 +80,7 @@ pub mod launcher;
 pub mod log_lines;
 pub mod mounts;
 pub mod no_cache;
+pub mod paths;
 pub mod ports;
 pub mod preview;
 pub mod priority;
@@ -100,6 +102,7 @@ pub mod scheduler;
 pub mod scratch;
 pub mod settings_file;
 pub mod sites;
+pub mod static_site;
 pub mod stores;
 pub mod switches;
 pub mod template;

@@ -108,7 +108,7 @@ fn has_temporary_home(release: &ReleaseSpec) -> bool {
 
 fn cause<'a>(release: &'a ReleaseSpec, process: &Process, path: &'a str) -> Option<Cause<'a>> {
     // The platform replaces neither the user nor the home of these.
-    if process.image.is_some() || process.user.is_some() {
+    if process.has_own_image() || process.user.is_some() {
         return None;
     }
     let (config, user) = (release.app_image().config.as_ref()?, release.run_as.as_ref()?);

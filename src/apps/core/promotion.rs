@@ -40,7 +40,11 @@ pub struct Promotion {
     commands: BTreeMap<String, Vec<String>>,
     /// Those of them that buildpacks only offer.
     offered: Vec<String>,
-    declared: Option<Declared>,
+    /// How its source closes the app.
+    pub(crate) declared: Option<Declared>,
+    /// The images of the process types that have their own build, as this app pulls them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub built: BTreeMap<String, String>,
 }
 
 /// The digest in hex of an image in a project's repository of the bundled registry. No other project may pull it there.
@@ -52,13 +56,15 @@ pub fn private_digest(reference: &str) -> Option<&str> {
 impl Promotion {
     /// That of a release to this App.
     pub fn new(release: &ReleaseSpec, to: &App) -> Self {
-        let own = |digest| format!("{REGISTRY}/{}@sha256:{digest}", project::repository_path(&project::id(to)));
+        let own = |digest: &str| format!("{REGISTRY}/{}@sha256:{digest}", project::repository_path(&project::id(to)));
+        let here = |image: &Image| private_digest(&image.reference).map_or_else(|| image.reference.clone(), own);
         let (image, config) = (release.app_image(), release.app_image().config.clone().unwrap_or_default());
-        let of_app_image = release.processes.iter().filter(|(_, one)| one.image.is_none());
+        let of_app_image = release.processes.iter().filter(|(_, one)| !one.has_own_image());
         Self {
             from: release.app.clone(),
             release: release.number,
-            image: private_digest(&image.reference).map_or_else(|| image.reference.clone(), own),
+            image: here(image),
+            built: release.built_images().map(|(name, image)| (name.to_owned(), here(image))).collect(),
             revision: release.revision.clone(),
             root: release.run_as.as_ref().is_some_and(|user| user.uid == 0),
             commands: of_app_image.map(|(name, one)| (name.clone(), words(one, &config))).collect(),
@@ -72,9 +78,14 @@ impl Promotion {
         serde_json::from_str(app.annotations().get(ANNOTATION)?).ok()
     }
 
-    /// The one whose image the App asks for.
+    /// The one whose images the App asks for.
     pub fn of(app: &App) -> Option<Self> {
-        Self::last(app).filter(|own| app.spec.source.is_none() && app.spec.image.as_ref() == Some(&own.image))
+        let spec = &app.spec;
+        let is_asked = |own: &Self| match &spec.image {
+            Some(image) => *image == own.image,
+            None => !own.built.is_empty() && spec.has_process_builds(),
+        };
+        Self::last(app).filter(|own| spec.source.is_none() && is_asked(own))
     }
 
     /// Puts it on the App, with the ports, health checks and schedules of the release. `sizes` are the settings of the
@@ -95,7 +106,7 @@ impl Promotion {
             release.processes.contains_key(name)
                 || !own.command.is_empty()
                 || !own.args.is_empty()
-                || own.image.is_some()
+                || own.has_own_image()
         });
         for (name, theirs) in &release.processes {
             let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));

@@ -8,6 +8,7 @@
 mod addon_sleep;
 mod bindings;
 mod builds;
+mod built_images;
 mod cancel;
 mod commits;
 mod config_vars;
@@ -40,6 +41,7 @@ mod pod_defaults;
 mod policy_wait;
 mod prestart;
 mod priorities;
+mod process_builds;
 mod process_images;
 mod process_secrets;
 mod process_users;

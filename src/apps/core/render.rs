@@ -23,7 +23,7 @@ pub use awaited::await_addons;
 pub(crate) use awaited::{WAIT_CONTAINER, await_policies, awaits_policies};
 use bko_workload::parts::{selector, string_map as labels};
 pub(crate) use build::{build_job, build_resources, build_timeout};
-pub(crate) use edge::{Backend, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};
+pub(crate) use edge::{Backend, EdgePath, EdgeRoute, MIDDLEWARES, ROUTE_ANNOTATIONS, edge_slice};
 pub(crate) use entrances::{Entrance, Reach};
 pub use identity::as_volume_owner;
 use k8s_openapi::api::core::v1::ResourceRequirements;

@@ -157,7 +157,8 @@ mod tests {
 
     #[test]
     fn a_move_leaves_a_database_of_another_kind_with_the_same_name_alone() {
-        let bound = |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None };
+        let bound =
+            |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None, version: None };
         let mut moves = Moves::default();
         moves.add(AddonKind::MariaDb, "db", "copy");
         let request = moves.request("3");
@@ -167,7 +168,8 @@ mod tests {
 
     #[test]
     fn the_app_follows_the_release_also_if_it_has_moved_on_since() {
-        let bound = |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None };
+        let bound =
+            |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None, version: None };
         let (moves, old) = (Moves([("db".into(), "copy".into())].into()), [bound("Postgres", "db")]);
         let want = [bound("Redis", "db"), bound("Postgres", "copy")];
         for database in [Some("db"), Some("later"), Some("copy"), None] {

@@ -4,6 +4,8 @@
 //! of a project are in a Secret, which each build's pod mounts. That pod has no right in the API server and its report
 //! is public, so it returns them in a label of its image, sealed with a key that only it and the controller have.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -39,6 +41,14 @@ pub fn open(token: &str, label: &str) -> Option<Vec<u8>> {
     (stores.len() <= LARGEST).then(|| stores.to_vec())
 }
 
+/// The stores of two images of one build, which both began with `before`. Each brings those that it has changed.
+pub(crate) fn merge(before: &[u8], one: &[u8], other: &[u8]) -> Vec<u8> {
+    let read = |bytes: &[u8]| bko_base::json::from_slice::<BTreeMap<String, String>>(bytes).unwrap_or_default();
+    let (before, mut all) = (read(before), read(one));
+    all.extend(read(other).into_iter().filter(|(buildpack, text)| before.get(buildpack) != Some(text)));
+    bko_base::json::to_value(&all).to_string().into_bytes()
+}
+
 fn cipher(token: &str) -> Option<LessSafeKey> {
     UnboundKey::new(&CHACHA20_POLY1305, derive(token, "key", "").as_ref()).ok().map(LessSafeKey::new)
 }
@@ -50,6 +60,12 @@ fn derive(token: &str, purpose: &str, text: &str) -> hmac::Tag {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_image_of_a_build_brings_the_stores_that_it_has_changed() {
+        let merged = merge(br#"{"a":"0","b":"0"}"#, br#"{"a":"1","b":"0"}"#, br#"{"a":"0","b":"2","c":"2"}"#);
+        assert_eq!(merged, br#"{"a":"1","b":"2","c":"2"}"#);
+    }
 
     #[test]
     fn only_the_projects_token_opens_a_label() {

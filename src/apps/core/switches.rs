@@ -130,7 +130,7 @@ mod tests {
     fn bindings(names: &str) -> Vec<Binding> {
         let one = |word: &str| {
             let (name, prefix) = word.split_once(':').map_or((word, None), |(name, to)| (name, Some(to.into())));
-            Binding { kind: "Postgres".into(), name: name.into(), prefix }
+            Binding { kind: "Postgres".into(), name: name.into(), prefix, version: None }
         };
         names.split_whitespace().map(one).collect()
     }

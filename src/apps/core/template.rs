@@ -1,6 +1,7 @@
 //! The templates in a process's `env` and in its files with `expand`: `${NAME}`, `${NAME:-default}` and `$$`. Pure.
 //!
-//! A default is a template too. No message repeats a part of a text, which may be secret.
+//! A default is a template too. `${NAME-}` is empty while NAME is unset, and a variable with just that value is unset.
+//! No message repeats a part of a text, which may be secret.
 
 /// How many defaults may lie within each other.
 const DEEPEST: usize = 8;
@@ -34,6 +35,11 @@ pub fn names(text: &str) -> Vec<String> {
     let mut names = Vec::new();
     collect_names(&parse(text).unwrap_or_default(), &mut names);
     names
+}
+
+/// The name in `${NAME-}`, if that is the whole template.
+pub(crate) fn handed_on(text: &str) -> Option<&str> {
+    text.strip_prefix("${")?.strip_suffix("-}").filter(|name| is_name(name))
 }
 
 /// The template whose result is exactly this text.
@@ -72,6 +78,11 @@ fn parse_from(text: &str, mut start: usize, depth: usize) -> Result<Vec<Part<'_>
         }
         let inner = at + "${".len();
         let end = inner + closing_brace(&text[inner..]).ok_or((at, "a ${ is not closed by }"))?;
+        if let Some(name) = handed_on(&text[at..=end]) {
+            parts.push(Part::Variable { name, default: Some(Vec::new()) });
+            start = end + "}".len();
+            continue;
+        }
         let name = text[inner..end].split(":-").next().unwrap_or_default();
         if !is_name(name) {
             return Err((at, "expected ${NAME} or ${NAME:-default}, with a name of letters, digits, _ and ."));
@@ -158,6 +169,7 @@ mod tests {
             ("${B:-${C:-${A}}}", "a${B}"),
             ("${A:-{\"a\": {}}}|${B:-{}}", "a${B}|{}"),
             ("${A:-${B}}", "a${B}"),
+            ("${A-}|${B-}", "a${B}|"),
         ] {
             assert_eq!(expanded(text).unwrap(), want, "{text}");
         }

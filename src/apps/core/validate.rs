@@ -1,5 +1,6 @@
 //! What is wrong with an App's spec, and its process types with every default resolved. Pure.
 
+mod builds;
 pub(crate) mod config_vars;
 mod connection;
 mod defaults;
@@ -9,6 +10,7 @@ mod health_host;
 pub(crate) mod order;
 mod own_image;
 mod own_settings;
+pub(crate) mod paths;
 pub(crate) mod problem;
 mod processes;
 mod rehearsal;
@@ -17,11 +19,13 @@ mod values;
 pub(crate) mod variable_name;
 pub(crate) mod volumes;
 
-use bko_base::{dns, json, printable};
+use bko_base::{dns, printable};
 pub use connection::connection;
 pub use edge::{access, sleep};
+pub use entrances::{MAX_PORTS, MAX_SITES};
 pub(crate) use own_image::{OWN_START_SECONDS, with_image_defaults};
 pub(crate) use own_settings::LARGEST_FILE;
+pub use own_settings::{LARGEST_TOTAL, MOST_FILES, MOST_VARIABLES};
 pub use problem::Problem;
 pub(crate) use processes::sized;
 pub use processes::{RELEASE, WEB};
@@ -30,8 +34,9 @@ pub(crate) use types::{Past, is_bare, is_run_by_hand};
 pub use values::{LONGEST_VARIABLE, Total, value};
 pub use variable_name::RESERVED;
 pub use variable_name::variable;
+pub use volumes::MOST_VOLUMES;
 
-use crate::api::{AppSpec, Source, Strategy};
+use crate::api::{AppSpec, Source};
 use crate::config::{Config, RoutingMode};
 use crate::edge::CONSOLE_LABEL;
 use crate::project::{self, LONGEST_NAME, LONGEST_PROCESS};
@@ -100,6 +105,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     bindings::check(&spec.bindings).or_else(|fault| invalid(format!("bindings: {fault}")))?;
     edge::check(spec, config)?;
     entrances::check(spec, config)?;
+    paths::check(spec, config)?;
     volumes::check(spec)?;
     let wrong = |field: &str, fault| Problem::new("InvalidVariable", format!("{field}: {fault}"));
     spec.env.iter().try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("env", fault))?;
@@ -108,12 +114,9 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     env.try_for_each(|(name, text)| value(name, text)).map_err(|fault| wrong("env", fault))?;
     config_vars::check(&spec.config).map_err(|fault| Problem::new("InvalidVariable", fault))?;
     config_vars::check_signing_keys(spec).map_err(|fault| Problem::new("InvalidVariable", fault))?;
-    spec.build.secrets.iter().try_for_each(|one| build_variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
-    let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
-    arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
     spec.source.iter().try_for_each(source)?;
     spec.connection.iter().try_for_each(connection).or_else(|fault| invalid(format!("connection.{fault}")))?;
-    build(spec)?;
+    builds::check("", &spec.build)?;
     reach(spec, config)?;
     rehearsal::check(&spec.rehearsal).or_else(|fault| invalid(format!("rehearsal.{fault}")))?;
     let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);
@@ -122,6 +125,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     }
     own_settings::check_total(&spec.processes).or_else(|fault| invalid(format!("processes: {fault}")))?;
     spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))?;
+    builds::check_total(spec)?;
     order::check(&spec.processes)
 }
 
@@ -147,33 +151,6 @@ fn source(source: &Source) -> Result<(), Problem> {
 
 fn is_inside(path: &str) -> bool {
     !path.starts_with('/') && !path.split('/').any(|part| part == "..")
-}
-
-fn build(spec: &AppSpec) -> Result<(), Problem> {
-    let build = &spec.build;
-    crate::buildpacks::check(&build.buildpacks).or_else(|fault| invalid(format!("build.buildpacks: {fault}")))?;
-    if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
-        return invalid("build.dockerfile: expected a file inside the source, without .. and without a leading /");
-    }
-    // They reach the build's Job in one variable, with the rest of its order.
-    if json::to_value(&build.env).to_string().len() > LONGEST_VARIABLE - (8 << 10) {
-        return invalid("build.env: expected at most 120 KiB in all; put long values into files of the source");
-    }
-    if build.env.iter().any(|one| one.value.contains('\0')) {
-        return invalid("build.env: a value contains a null character, which environment variables cannot hold");
-    }
-    // A build holds one of the places that all projects share.
-    if quantity::seconds(build.timeout.as_ref(), 0) > 7200 {
-        return invalid("build.timeout: expected at most 2h");
-    }
-    if ARCHITECTURES.iter().filter(|known| build.arch.iter().any(|arch| arch == *known)).count() < build.arch.len() {
-        return invalid("build.arch: expected [amd64], [arm64] or [amd64, arm64]");
-    }
-    let is_pinned = build.builder.as_ref().is_some_and(|image| image.parse::<bko_workload::pod::Image>().is_ok());
-    if build.strategy == Some(Strategy::Frontend) && !is_pinned {
-        return invalid("build.builder: a frontend must be pinned by digest, as NAME@sha256:…");
-    }
-    Ok(())
 }
 
 fn reach(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
@@ -213,6 +190,7 @@ pub fn host(host: &str, config: &Config) -> Result<(), Problem> {
 
 #[cfg(test)]
 mod tests {
+    use bko_base::json;
     use serde_json::{Value, json};
 
     use super::*;

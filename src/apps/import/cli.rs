@@ -9,6 +9,7 @@ use super::catalogue::{About, HOW_TO_SET, Template, TemplateList, check_name};
 use crate::cli::session::Cli;
 use crate::deploy::cli::file::NAMES;
 use crate::import::api::templates::{GET_TEMPLATE, LIST_TEMPLATES};
+use crate::import::choice::{Databases, RunsAs};
 use crate::import::summary::RootNeed;
 use crate::import::{self, Converted, Summary, choice};
 use crate::ops::{Outcome, refused, usage};
@@ -42,12 +43,12 @@ pub(crate) async fn list(cli: &Cli, args: TemplatesArgs) -> Outcome {
 }
 
 /// Fetches a template, and converts it for the app `name`.
-pub(crate) async fn convert(cli: &Cli, template: &str, name: &str) -> Outcome<Converted> {
+pub(crate) async fn convert(cli: &Cli, template: &str, name: &str, databases: Databases) -> Outcome<Converted> {
     validate::name(name).map_err(|why| usage(why).hint(choice::of_name(name)))?;
     check_name(template).map_err(|why| usage(format!("--template: {why}")))?;
     let app = cli.connect().await?.open(name, cli.events())?;
     let Template { files, .. } = app.call(GET_TEMPLATE, &[template]).send().await?;
-    import::from_files(name, &files).map_err(|why| usage(format!("template {template}: {why}")))
+    import::convert(name, &files, databases).map_err(|why| usage(format!("template {template}: {why}")))
 }
 
 /// Shows what the written settings will run, and the commands that deploy them.
@@ -58,6 +59,15 @@ pub(crate) fn show_written(cli: &Cli, template: &str, name: &str, summary: &Summ
         lines.push("Not supported:".to_owned());
         lines.extend(summary.unsupported.iter().map(|sentence| format!("  {}", printable::line(sentence, 500))));
         lines.push(String::new());
+    }
+    for database in &summary.databases {
+        let (service, kind) = (printable::line(&database.service, 80), &database.kind);
+        lines.push(match (database.runs_as, &database.reason) {
+            (RunsAs::Process, Some(why)) => {
+                format!("{service} runs as a process, because {why}. --as-addon {service} chooses the {kind} add-on.\n")
+            }
+            _ => format!("{service} becomes the {kind} add-on. --as-process {service} keeps its image.\n"),
+        });
     }
     lines.push(format!("Wrote {file}. Check it, and run:\n  bko-install app create"));
     if summary.root != RootNeed::No {

@@ -60,6 +60,13 @@ fn word(text: &str, is_in_flow: bool) -> String {
     let is_plain = (text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/') || is_amount)
         && text.bytes().all(|byte| (b' '..=b'~').contains(&byte) && !(is_in_flow && b",:?[]{}".contains(&byte)))
         && !["y", "n", "yes", "no", "on", "off"].contains(&text.to_ascii_lowercase().as_str())
-        && document::parse_value(text).is_ok_and(|value| value == text);
+        && (is_name(text) || document::parse_value(text).is_ok_and(|value| value == text));
     if is_plain { text.into() } else { to_flow(&text.into()) }
+}
+
+/// Whether it is surely a text without asking the parser, which would take most of the time of a large import.
+fn is_name(text: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_alphabetic())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-./".contains(&byte))
+        && !["null", "true", "false"].iter().any(|word| word.eq_ignore_ascii_case(text))
 }

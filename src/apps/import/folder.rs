@@ -7,7 +7,7 @@ use std::io;
 use bko_apps_core::settings_file::source::join;
 use bko_base::printable;
 
-use super::Node;
+use super::choice::Databases;
 
 /// Gives a file by its path from the current folder. None if nothing has that name.
 pub(super) type Load<'a> = &'a dyn Fn(&str) -> Option<io::Result<Vec<u8>>>;
@@ -21,10 +21,7 @@ pub(super) type IsExecutable<'a> = &'a dyn Fn(&str) -> bool;
 pub(super) struct Folder<'a> {
     /// Which of several services is the app.
     pub(super) service: Option<&'a str>,
-    /// The files that are read because of their names. There are none if the user has chosen the files.
-    pub(super) found: Vec<String>,
-    /// The top of a second Compose file, which overrides the first.
-    pub(super) overriding: Option<Node<'a>>,
+    pub(super) databases: Databases,
     pub(super) list: Option<List<'a>>,
     pub(super) is_executable: Option<IsExecutable<'a>>,
     /// Whether the result must work without the folder.
@@ -51,8 +48,7 @@ impl<'a> Folder<'a> {
         let own = file.rfind('/').map_or("", |end| &file[..=end]);
         Self {
             service,
-            found: Vec::new(),
-            overriding: None,
+            databases: Databases::default(),
             list: None,
             is_executable: None,
             is_standalone: false,
@@ -95,6 +91,11 @@ impl<'a> Folder<'a> {
     /// The text of a file that a service mounts, which may as well be a program or a database.
     pub(super) fn mounted_text(&self, path: &str) -> Option<String> {
         String::from_utf8((self.load)(path)?.ok()?).ok().filter(|text| !text.contains('\0'))
+    }
+
+    /// Whether a file that can be read has this text, in whatever encoding.
+    pub(super) fn has_text(&self, path: &str, text: &str) -> bool {
+        (self.load)(path).and_then(Result::ok).is_some_and(|bytes| bko_base::text::decode_lossy(&bytes).contains(text))
     }
 
     /// Whether something other than a folder has this path.

@@ -7,11 +7,17 @@ use serde_json::Value;
 use super::note::{Kind, Note, Origin, Step};
 use super::source::Source;
 
+pub(super) const UNKNOWN_KEY: &str = "this key is not recognized; check its spelling, and whether the app needs it";
+
 /// What a reader has done with one file.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// Carried over or named, with all below.
+    /// Read as a value, carried over or named. [`Node::name_the_rest`] skips all below these.
     taken: BTreeSet<Vec<Step>>,
+    /// Carried over or named by a call for that purpose, and not only read.
+    claimed: BTreeSet<Vec<Step>>,
+    /// Named as needless or as left.
+    named: BTreeSet<Vec<Step>>,
     /// Asked for, or looked into.
     seen: BTreeSet<Vec<Step>>,
     pub(super) notes: Vec<Note>,
@@ -48,7 +54,8 @@ impl<'a> Node<'a> {
         }
     }
 
-    fn see(&self) {
+    /// Records that a reader knows this key, so that only what is unknown below it is named.
+    pub(super) fn see(&self) {
         self.source.ledger.borrow_mut().seen.insert(self.path.clone());
     }
 
@@ -99,7 +106,8 @@ impl<'a> Node<'a> {
         }
     }
 
-    fn scalar(&self) -> Option<String> {
+    /// A string, or a number or a boolean as it is written. It is not taken.
+    pub(super) fn scalar(&self) -> Option<String> {
         match self.peek() {
             Value::String(text) => Some(text.clone()),
             value @ (Value::Number(_) | Value::Bool(_)) => Some(self.source.as_written(self.key(), value)),
@@ -109,7 +117,10 @@ impl<'a> Node<'a> {
 
     fn taken<T>(&self, value: Option<T>) -> Option<T> {
         self.see();
-        value.inspect(|_| self.take())
+        if value.is_some() {
+            self.source.ledger.borrow_mut().taken.insert(self.path.clone());
+        }
+        value
     }
 
     /// Takes a string, or a number or a boolean as it is written.
@@ -133,9 +144,41 @@ impl<'a> Node<'a> {
         self.taken(self.peek().as_array().and_then(|_| self.children().iter().map(Self::scalar).collect()))
     }
 
-    /// Records that it is carried over, with all below it.
+    /// Records that it is carried over. In the account of a Compose file, that covers no key below it.
     pub(super) fn take(&self) {
+        self.claim();
         self.source.ledger.borrow_mut().taken.insert(self.path.clone());
+    }
+
+    /// Records that a reader decides what becomes of it, so that it gets no default reason.
+    pub(super) fn claim(&self) {
+        self.source.ledger.borrow_mut().claimed.insert(self.path.clone());
+    }
+
+    pub(super) fn is_claimed(&self) -> bool {
+        self.source.ledger.borrow().claimed.contains(&self.path)
+    }
+
+    /// Whether it is needless or left, with all below it.
+    pub(super) fn is_named(&self) -> bool {
+        self.source.ledger.borrow().named.contains(&self.path)
+    }
+
+    /// Whether a reader has asked for it.
+    pub(super) fn is_seen(&self) -> bool {
+        self.source.ledger.borrow().seen.contains(&self.path)
+    }
+
+    /// The values at and below it that are neither taken nor named. A list of scalars may be taken as one value.
+    pub(super) fn unclaimed(&self) -> Vec<Origin> {
+        let is_scalar = |value: &Value| !value.is_array() && !value.is_object();
+        let is_value = is_scalar(self.peek()) || self.peek().as_array().is_some_and(|all| all.iter().all(is_scalar));
+        let is_taken = self.source.ledger.borrow().taken.contains(&self.path);
+        match self.children().as_slice() {
+            _ if !self.exists() || !self.says_something() || self.is_named() || (is_value && is_taken) => Vec::new(),
+            [] => vec![self.origin()],
+            children => children.iter().flat_map(Self::unclaimed).collect(),
+        }
     }
 
     fn note(&self, kind: Kind, advice: &str) {
@@ -144,6 +187,7 @@ impl<'a> Node<'a> {
 
     fn name(&self, kind: Kind, advice: &str) {
         self.take();
+        self.source.ledger.borrow_mut().named.insert(self.path.clone());
         if self.says_something() {
             self.note(kind, advice);
         }
@@ -184,14 +228,14 @@ impl<'a> Node<'a> {
     /// Names all at and below it that is neither taken nor named.
     pub(super) fn name_the_rest(&self) {
         let is_taken = self.source.ledger.borrow().taken.contains(&self.path);
-        let is_seen = self.source.ledger.borrow().seen.contains(&self.path);
+        let is_seen = self.is_seen();
         match self.peek() {
             _ if is_taken => {}
             Value::Null | Value::Array(_) | Value::Object(_) if is_seen => {
                 self.children().iter().for_each(Self::name_the_rest);
             }
             _ if is_seen => self.leave("this value is not supported here; set it in shpyrd.yaml if the app needs it"),
-            _ => self.leave("this key is not recognized; check its spelling, and whether the app needs it"),
+            _ => self.leave(UNKNOWN_KEY),
         }
     }
 }

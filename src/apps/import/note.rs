@@ -39,6 +39,17 @@ impl Origin {
     pub(super) fn note(&self, kind: Kind, advice: &str) -> Note {
         Note { origin: self.clone(), kind, advice: advice.into() }
     }
+
+    /// Such as `services.web.ports[0]`.
+    pub(super) fn key(&self) -> String {
+        let step = |Step { name, is_index }: &Step| match is_index {
+            true => format!("[{name}]"),
+            // In a key such as `A=b`, a value has slipped in.
+            false => format!(".{}", printable::line(name.split_inclusive('=').next().unwrap_or_default(), 80)),
+        };
+        let path: String = self.path.iter().map(step).collect();
+        path.strip_prefix('.').unwrap_or(&path).to_owned()
+    }
 }
 
 impl Note {
@@ -46,15 +57,8 @@ impl Note {
         &self.origin.file
     }
 
-    /// Such as `services.web.ports[0]`.
     pub(crate) fn key(&self) -> String {
-        let step = |Step { name, is_index }: &Step| match is_index {
-            true => format!("[{name}]"),
-            // In a key such as `A=b`, a value has slipped in.
-            false => format!(".{}", printable::line(name.split_inclusive('=').next().unwrap_or_default(), 80)),
-        };
-        let path: String = self.origin.path.iter().map(step).collect();
-        path.strip_prefix('.').unwrap_or(&path).to_owned()
+        self.origin.key()
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the readers want in `shpyrd.yaml`. Each wish remembers the key that it comes from, which is named if the wish
 //! cannot be met.
 
+mod counts;
 mod names;
 mod settle;
 mod stack;
@@ -15,6 +16,8 @@ use serde_json::{Value, json};
 
 use self::names::Names;
 use super::Node;
+use super::account::Part;
+use super::choice::Database;
 use super::note::{Kind, Note, Origin};
 use super::secret::{Secrets, is_for_secret, is_secret};
 
@@ -36,9 +39,13 @@ pub(super) struct Plan {
     names: Names,
     has_root: bool,
     is_stack: bool,
-    /// Whether a service, a mount or a public port of a stack is not carried over.
-    has_loss: bool,
+    /// What the account of a stack lists.
+    parts: Vec<Part>,
     notes: Vec<Note>,
+    /// The services that can run as a process or as an add-on.
+    pub(super) databases: Vec<Database>,
+    /// The config vars of a stack that have no value unless they are set.
+    pub(super) optional: Vec<String>,
 }
 
 /// A volume of the foreign file.
@@ -191,7 +198,9 @@ impl Plan {
         self.secrets.add(name, value);
         changes.insert(0, set(&["config", name, "required"], true));
         let advice = format!("the value of {name} looks secret; set it with `bko-install app config set`");
-        self.edit(from, changes, Some(from.origin().note(Kind::Left, &advice)));
+        // The account of a stack counts a required config var as carried over.
+        let kind = if self.is_stack { Kind::Remark } else { Kind::Left };
+        self.edit(from, changes, Some(from.origin().note(kind, &advice)));
     }
 
     /// A variable that the user must set.
@@ -219,9 +228,25 @@ impl Plan {
 
     /// Binds an add-on, and returns its name here.
     pub(super) fn addon(&mut self, from: &Node<'_>, kind: AddonKind, name: &str, prefix: Option<&str>) -> String {
+        self.addon_of_version(from, kind, name, prefix, None)
+    }
+
+    /// The same for one that a deploy creates in another version than the default.
+    pub(super) fn addon_of_version(
+        &mut self,
+        from: &Node<'_>,
+        kind: AddonKind,
+        name: &str,
+        prefix: Option<&str>,
+        version: Option<String>,
+    ) -> String {
         let name = self.names.unique(kind.verb(), name, &label_or(name, kind.verb()), LONGEST_NAME);
-        let mut new =
-            Binding { kind: kind.to_string(), name: name.clone(), prefix: prefix.map(str::to_ascii_uppercase) };
+        let mut new = Binding {
+            kind: kind.to_string(),
+            name: name.clone(),
+            prefix: prefix.map(str::to_ascii_uppercase),
+            version,
+        };
         let is_same =
             |old: &Binding| old.is_to(kind, &name) && (prefix.is_none() || old.variables() == new.variables());
         if self.bindings.iter().any(is_same) {
@@ -284,10 +309,6 @@ impl Plan {
             "{why}, so `build.root` is set; ask an administrator to allow that with `bko-install app allow-root`"
         );
         self.say(from, Kind::Remark, &remark);
-    }
-
-    pub(super) fn has_root(&self) -> bool {
-        self.has_root
     }
 
     /// Gives the app no public address.

@@ -129,8 +129,8 @@ fn main<'b, 'a>(blueprint: &'b Blueprint<'a>, wanted: Option<&str>) -> Result<&'
     let all = Vec::from_iter(blueprint.services.iter().filter(|service| can_run(service)));
     if all.is_empty() {
         return Err(
-            "the file has no web service, private service, worker or cron job; a static site needs a Dockerfile \
-             with a web server"
+            "the file has no web service, private service, worker or cron job; a static site needs no import, so \
+             use --blank"
                 .into(),
         );
     }
@@ -151,8 +151,7 @@ fn other(service: &Node<'_>) -> String {
         let name = text(service, "name");
         format!("{name} has a different image, so it is a separate app; {}", choice::of_service(name))
     } else if runtime(service).peek() == "static" {
-        "a static site is a separate app; give it a Dockerfile with a web server, or serve its files from this app"
-            .into()
+        "a static site is not imported; add it as a process with its own `build`, or deploy it as a separate app".into()
     } else {
         "expected the type web, pserv, worker, cron or keyvalue".into()
     }

@@ -1,5 +1,6 @@
 //! Which values of a foreign file belong neither into `shpyrd.yaml` nor onto a terminal.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use bko_base::mask::{Masker, variables};
@@ -112,9 +113,12 @@ fn login_passwords<'v>(name: &str, value: &'v str) -> impl Iterator<Item = &'v s
     })
 }
 
-/// The secrets that the files have.
+/// A shorter secret would be found in harmless texts.
+const SHORTEST: usize = 6;
+
+/// The secrets that the files have, by their first bytes, so that a search does not try each of them.
 #[derive(Default)]
-pub(super) struct Secrets(Vec<String>);
+pub(super) struct Secrets(BTreeMap<Vec<u8>, BTreeSet<String>>);
 
 impl Secrets {
     pub(super) fn add(&mut self, name: &str, value: &str) {
@@ -123,19 +127,31 @@ impl Secrets {
         let name = if has_secret_end(name) { "SECRET" } else { name };
         let passwords = secret_options(value).chain(login_passwords(name, value));
         let parts = variables::secrets(name, value).into_iter().chain(passwords);
-        self.0.extend(parts.filter(|part| part.len() >= 6 && !is_word(part)).map(String::from));
+        for part in parts.filter(|part| part.len() >= SHORTEST && !is_word(part)) {
+            self.0.entry(part.as_bytes()[..SHORTEST].to_vec()).or_default().insert(part.into());
+        }
+    }
+
+    fn found_in<'s>(&'s self, text: &'s str) -> impl Iterator<Item = &'s String> {
+        let starts = text.as_bytes().windows(SHORTEST).enumerate();
+        starts.flat_map(move |(at, start)| {
+            let candidates = self.0.get(start).into_iter().flatten();
+            candidates.filter(move |secret| text.as_bytes()[at..].starts_with(secret.as_bytes()))
+        })
     }
 
     /// Whether a text has one of them, or anything in the form of a credential.
     pub(super) fn are_in(&self, text: &str) -> bool {
-        self.0.iter().any(|secret| text.contains(secret))
-            || variables::is_credential("", &REFERENCE.replace_all(text, "://"))
+        self.found_in(text).next().is_some() || variables::is_credential("", &REFERENCE.replace_all(text, "://"))
     }
 
     pub(super) fn hide(&self, text: &str) -> String {
         if !self.are_in(text) {
             return text.into();
         }
-        Masker::new([]).text(&self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")))
+        // One secret may be a part of another.
+        let mut found = Vec::from_iter(self.found_in(text));
+        found.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        Masker::new([]).text(&found.into_iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")))
     }
 }

@@ -3,6 +3,8 @@
 mod json;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bko_apps_core::foreign_files::Format;
 use bko_base::{document, yaml};
@@ -22,26 +24,33 @@ pub(super) struct Source {
     pub(super) ledger: RefCell<Ledger>,
     /// The comment lines at its top.
     pub(super) header: Vec<String>,
-    spellings: Vec<Spelling>,
+    /// Why it and the files after it are read, if the user has not chosen them.
+    pub(super) why_chosen: Option<String>,
+    /// The env files that Compose runs it with, instead of the `.env` beside it.
+    pub(super) env_files: Vec<String>,
+    spellings: Rc<Spellings>,
 }
 
-/// A number or a boolean as it stands in the text, such as `1.10`.
-struct Spelling {
-    /// The word before it, which is its key if it has one.
-    after: String,
-    written: String,
-    /// As its value is printed, such as `1.1`.
-    usual: String,
-}
+/// The numbers and booleans as they stand in the text, such as `1.10`. They are found by how their value is printed,
+/// such as `1.1`, and by the word before them, which is their key if they have one. With no word, it is the likeliest.
+type Spellings = BTreeMap<(String, Option<String>), String>;
 
 impl Source {
     pub(super) fn parse(file: &str, text: &str) -> Result<Self, String> {
+        match file.rsplit('.').next().map(str::to_ascii_lowercase).as_deref() {
+            Some("toml") => Self::of(file, text, toml(file, text)?, Some(Format::Fly)),
+            Some("json") => Self::of(file, text, json::parse(file, text)?, Some(Format::AppJson)),
+            _ => Self::of(file, text, yaml(file, text)?, None),
+        }
+    }
+
+    /// A file that is known to be a part of a Compose project, whatever its name and its keys.
+    pub(super) fn parse_compose(file: &str, text: &str) -> Result<Self, String> {
+        Self::of(file, text, yaml(file, text)?, Some(Format::Compose))
+    }
+
+    fn of(file: &str, text: &str, mut value: Value, format: Option<Format>) -> Result<Self, String> {
         let name = file.rsplit('/').next().unwrap_or(file).to_ascii_lowercase();
-        let (mut value, format) = match name.rsplit('.').next() {
-            Some("toml") => (toml(file, text)?, Some(Format::Fly)),
-            Some("json") => (json::parse(file, text)?, Some(Format::AppJson)),
-            _ => (yaml(file, text)?, None),
-        };
         if value.is_null() || value.as_object().is_some_and(Map::is_empty) {
             return Err(format!("{file} is empty"));
         }
@@ -58,7 +67,22 @@ impl Source {
         }
         let comments = text.lines().filter(|line| !line.trim().is_empty()).map_while(|line| line.strip_prefix('#'));
         let header = comments.map(|line| line.trim().to_owned()).collect();
-        Ok(Self { file: file.into(), format, value, ledger: RefCell::default(), header, spellings: spellings(text) })
+        let (file, ledger, spellings) = (file.into(), RefCell::default(), Rc::new(spellings(text)));
+        Ok(Self { file, format, value, ledger, header, why_chosen: None, env_files: Vec::new(), spellings })
+    }
+
+    /// The same file with another value, of which nothing is read yet.
+    pub(super) fn with(&self, value: Value) -> Self {
+        Self {
+            file: self.file.clone(),
+            format: self.format,
+            value,
+            ledger: RefCell::default(),
+            header: self.header.clone(),
+            why_chosen: None,
+            env_files: Vec::new(),
+            spellings: Rc::clone(&self.spellings),
+        }
     }
 
     pub(super) fn top(&self) -> Node<'_> {
@@ -74,10 +98,10 @@ impl Source {
     /// A number or a boolean under this key as a program would get it from the text.
     pub(super) fn as_written(&self, key: &str, value: &Value) -> String {
         let usual = value.to_string();
-        let same = || self.spellings.iter().filter(|one| one.usual == usual);
         // The item of a list, or what an alias repeats, follows no key of its own.
-        let found = same().find(|one| one.after == key).or_else(|| same().find(|one| one.written == usual));
-        found.or_else(|| same().next()).map_or_else(|| usual.clone(), |one| one.written.clone())
+        let mut found =
+            [Some(key.to_owned()), None].into_iter().filter_map(|key| self.spellings.get(&(usual.clone(), key)));
+        found.next().unwrap_or(&usual).clone()
     }
 }
 
@@ -111,7 +135,7 @@ fn merge_lists(top: &mut Value) {
     }
 }
 
-fn count(value: &Value) -> usize {
+pub(super) fn count(value: &Value) -> usize {
     let inner = value.as_array().into_iter().flatten().chain(value.as_object().into_iter().flat_map(Map::values));
     1 + inner.map(count).sum::<usize>()
 }
@@ -170,8 +194,8 @@ fn plain(value: yaml::Value) -> Result<Value, String> {
     })
 }
 
-fn spellings(text: &str) -> Vec<Spelling> {
-    let mut all = Vec::new();
+fn spellings(text: &str) -> Spellings {
+    let mut all = Spellings::new();
     for line in text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#')) {
         let words = line.split(" #").next().unwrap_or_default().split([' ', '\t', ':', '=', ',', '[', ']', '{', '}']);
         let mut after = "";
@@ -181,9 +205,13 @@ fn spellings(text: &str) -> Vec<Spelling> {
                     || ["true", "false"].iter().any(|flag| flag.eq_ignore_ascii_case(word)));
             let value = may_be_one.then(|| document::parse_value(word).ok()).flatten();
             let value = value.filter(|value| value.is_number() || value.is_boolean());
-            if let Some(value) = value.filter(|_| all.len() < MOST_VALUES) {
-                let after = after.trim_matches(['"', '\'']).into();
-                all.push(Spelling { after, written: word.into(), usual: value.to_string() });
+            if let Some(value) = value.filter(|_| all.len() < 2 * MOST_VALUES) {
+                let (key, usual) = (after.trim_matches(['"', '\'']).to_owned(), value.to_string());
+                all.entry((usual.clone(), Some(key))).or_insert_with(|| word.into());
+                let likeliest = all.entry((usual.clone(), None)).or_insert_with(|| word.into());
+                if word == usual {
+                    *likeliest = usual;
+                }
             }
             after = word;
         }

@@ -1,15 +1,20 @@
 //! What an imported stack will run and publish, for a person to check before a deploy. It is read from the settings
-//! that were written, so it promises nothing that they lack. Pure.
+//! that were written and from the account of the Compose project, so it promises nothing that they lack. Pure.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use bko_apps_core::validate::WEB;
+use indexmap::IndexSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::note::{Kind, Note};
+use super::account::{Entry, Outcome};
+use super::choice::Database;
+
+/// How many lost keys the line "Kept:" names.
+const LOSSES_SHOWN: usize = 3;
 
 /// What a stack runs, publishes and needs.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -24,14 +29,20 @@ pub(crate) struct Summary {
     pub(crate) ports: Vec<OpenPort>,
     /// The kind of each add-on, by its name.
     pub(crate) addons: BTreeMap<String, String>,
+    /// The services that can run as a process or as an add-on.
+    pub(crate) databases: Vec<Database>,
     /// Whether it needs the consent to root.
     pub(crate) root: RootNeed,
     /// The config vars that must be set before a release.
     pub(crate) required: Vec<String>,
-    /// The keys that are not carried over, each with the reason.
+    /// The config vars that processes read, and that have no value unless they are set.
+    pub(crate) optional: Vec<String>,
+    /// The keys that `account` calls lost, each with the reason.
     pub(crate) unsupported: Vec<String>,
-    /// Whether every service, mount and public port is kept.
+    /// Whether `account` calls nothing lost.
     pub(crate) whole: bool,
+    /// What has become of each service, key, port, label, variable and mounted file.
+    pub(crate) account: Vec<Entry>,
 }
 
 /// A public host of a stack.
@@ -77,20 +88,39 @@ impl RootNeed {
     }
 }
 
+fn lost(account: &[Entry]) -> impl Iterator<Item = &Entry> {
+    account.iter().filter(|entry| entry.outcome == Outcome::Lost)
+}
+
+/// The text of the line "Kept:".
+fn kept(account: &[Entry]) -> String {
+    let keys: IndexSet<&str> = lost(account).map(|entry| entry.key.as_str()).collect();
+    let shown = Vec::from_iter(keys.iter().copied().take(LOSSES_SHOWN)).join(", ");
+    match keys.len() {
+        0 => "all that matters in production".to_owned(),
+        count if count <= LOSSES_SHOWN => format!("all but {shown}"),
+        count => format!("all but {shown} and {} more", count - LOSSES_SHOWN),
+    }
+}
+
 impl Summary {
-    pub(super) fn of(settings: &Value, required: &[String], notes: &[Note], whole: bool) -> Self {
+    pub(super) fn of(settings: &Value, required: &[String], account: Vec<Entry>) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let bindings = settings["bindings"].as_array().into_iter().flatten();
-        let left = notes.iter().filter(|note| note.kind == Kind::Left);
+        let sentence = |entry: &Entry| format!("{}: {}", entry.key, entry.reason.as_deref().unwrap_or_default());
+        let unsupported: IndexSet<String> = lost(&account).map(sentence).collect();
         let mut summary = Self {
             images: BTreeMap::new(),
             hosts: Vec::new(),
             ports: Vec::new(),
             addons: bindings.map(|binding| (text(&binding["name"]), text(&binding["kind"]))).collect(),
+            databases: Vec::new(),
             root: RootNeed::No,
             required: required.to_vec(),
-            unsupported: left.map(|note| format!("{}: {}", note.key(), note.advice)).collect(),
-            whole,
+            optional: Vec::new(),
+            whole: unsupported.is_empty(),
+            unsupported: unsupported.into_iter().collect(),
+            account,
         };
         for (name, process) in settings["processes"].as_object().into_iter().flatten() {
             summary.images.extend(process["image"].as_str().map(|image| (name.clone(), image.to_owned())));
@@ -121,9 +151,7 @@ impl Display for Summary {
             RootNeed::Possible => "needed if an image has no other user, as most have not",
             RootNeed::Yes => "needed",
         };
-        let kept =
-            if self.whole { "every service, mount and public port" } else { "not every service, mount and port" };
-        let rows: [(&str, Vec<String>); 7] = [
+        let rows: [(&str, Vec<String>); 8] = [
             ("Images:", self.images.iter().map(|(process, image)| format!("{image} as {process}")).collect()),
             ("Add-ons:", self.addons.iter().map(|(name, kind)| format!("{kind} {name}")).collect()),
             ("Public hosts:", hosts.collect()),
@@ -133,7 +161,8 @@ impl Display for Summary {
             ),
             ("Root:", vec![root.to_owned()]),
             ("Must be set:", self.required.clone()),
-            ("Kept:", vec![kept.to_owned()]),
+            ("May be set:", self.optional.clone()),
+            ("Kept:", vec![kept(&self.account)]),
         ];
         for (heading, lines) in rows {
             let lines = if lines.is_empty() { "none".to_owned() } else { lines.join(&format!("\n{:15}", "")) };

@@ -1,9 +1,16 @@
 //! The examples of all formats, and the rules of the frame.
 #![expect(clippy::disallowed_methods, reason = "the examples are files")]
 
+mod account;
+mod env_examples;
 mod env_files;
 mod exposure;
 mod folders;
+mod limits;
+mod passwords;
+mod paths;
+mod production;
+mod projects;
 mod proxies;
 mod secret_files;
 mod settings;
@@ -76,11 +83,6 @@ fn load(folder: &Path) -> impl Fn(&str) -> Option<std::io::Result<Vec<u8>>> {
     move |name| folder.join(name).exists().then(|| std::fs::read(folder.join(name)))
 }
 
-/// The value of `--service`, which an example may have in a file of that name.
-fn chosen_service(folder: &Path) -> Option<String> {
-    std::fs::read_to_string(folder.join("service")).ok().map(|name| name.trim().to_owned())
-}
-
 fn leaves(node: &Node<'_>) -> Vec<Vec<Step>> {
     match node.children().as_slice() {
         [] => Vec::from_iter(node.says_something().then(|| node.origin().path)),
@@ -117,8 +119,7 @@ fn remove(top: &mut Value, path: &[Step]) {
 fn each_key_of_each_example_is_carried_over_or_named() {
     let mut lost = Vec::new();
     for folder in examples() {
-        let service = chosen_service(&folder);
-        let (load, request) = (load(&folder), Request { service: service.as_deref(), ..request() });
+        let (load, request) = (load(&folder), request());
         let outcome = |imported: Imported| (imported.text, imported.notes);
         let originals = sources(&request, &load).unwrap();
         let whole = outcome(translate(&originals, &request, &load).unwrap());
@@ -144,8 +145,7 @@ fn each_key_of_each_example_is_carried_over_or_named() {
 #[test]
 fn no_example_shows_a_secret_or_gets_a_warning() {
     for folder in examples() {
-        let service = chosen_service(&folder);
-        let request = Request { service: service.as_deref(), ..request() };
+        let request = request();
         let imported = super::import(&request, &load(&folder)).unwrap().unwrap();
         has(&format!("{}\n{}{}", folder.display(), imported.text, lines(&imported)), &[]);
         let warnings = settings_file::parse("shpyrd.yaml", &imported.text).unwrap().warnings;

@@ -107,7 +107,8 @@ fn prefix(at: usize, addon: &Addon<'_>, variables: &[Variable<'_>], taken: &[Str
     let last_resort = format!("{}_{}", addon.kind.prefix(), at + 1);
     let candidates = [addon.kind.prefix()].into_iter().chain(stems).chain([own.as_str()]);
     let scored = candidates.filter_map(|prefix| {
-        let binding = Binding { kind: addon.kind.name().into(), name: "a".into(), prefix: Some(prefix.into()) };
+        let binding =
+            Binding { kind: addon.kind.name().into(), name: "a".into(), prefix: Some(prefix.into()), version: None };
         let given = binding.variables();
         let met = Vec::from_iter(variables.iter().filter(|one| given.contains(&one.name)));
         let is_free = !taken.iter().any(|other| other == prefix) && prefix == prefix.to_ascii_uppercase();

@@ -24,9 +24,9 @@ pub(super) fn brings(values: &Values) -> Vec<(&'static str, Value)> {
     let trusted = list("registries.ownAuthority");
     let mut needed = vec![json!(REGISTRY)];
     let private = private_images::images(values);
-    let builder = values.get("apps.builder").and_then(Value::as_str).unwrap_or_default();
+    let mut of_builds = super::images::BUILD_IMAGES.iter().flat_map(|(value, _)| private_images::texts(values, value));
     needed.extend((!private.is_empty()).then(|| json!(relayed::HOST)));
-    needed.extend(private.contains(&builder).then(|| json!(relayed::BUILDER_HOST)));
+    needed.extend(of_builds.any(|image| private.contains(&image)).then(|| json!(relayed::BUILDER_HOST)));
     needed.retain(|host| !trusted.contains(host));
     if is_bundled && !needed.is_empty() {
         brought.push(("registries.ownAuthority", Value::from([trusted, needed].concat())));

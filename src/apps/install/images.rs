@@ -17,12 +17,19 @@ pub(super) const ADDON_IMAGES: [(&str, &str); 5] = [
     ("apps.addons.images.redis", "Redis add-ons"),
 ];
 
+/// The values with the images that generated Dockerfiles start from, each with what uses it.
+pub(super) const BUILD_IMAGES: [(&str, &str); 3] = [
+    ("apps.builder", "builds with buildpacks"),
+    ("apps.static.nodeImage", "builds of static sites"),
+    ("apps.static.nginxImage", "the base of static sites"),
+];
+
 /// Every image that apps can use with these values, apart from our own and those of the apps themselves.
 pub(super) fn used(values: &Values) -> Vec<(String, &'static str)> {
     let mut sources = vec![("daemon.image", "builds of apps")];
     sources.extend(ADDON_IMAGES);
+    sources.extend(BUILD_IMAGES);
     if !text(values, "apps.builder").is_empty() {
-        sources.push(("apps.builder", "builds with buildpacks"));
         sources.push(("apps.builderRunImage", "the base of apps that buildpacks build"));
     }
     if is_on(values, "backup.enabled") && !text(values, "backup.url").is_empty() {

@@ -13,7 +13,7 @@ use bko_workload::{lists, node_fields};
 use k8s_openapi::api::core::v1::Node;
 use serde_json::Value;
 
-use super::images::ADDON_IMAGES;
+use super::images::{ADDON_IMAGES, BUILD_IMAGES};
 use super::is_on;
 use super::relayed::RelayedImage;
 
@@ -24,8 +24,8 @@ const RELAY_FIX: &str = "the registry of apps needs a login in imagePullSecrets,
                          registries.http for a registry without a public certificate; if the nodes pull this image \
                          without a pull Secret, use --set apps.privateImages.detect=false";
 
-/// The values with the images that projects use beside those of add-ons. Each is an image, or a map of images.
-const IMAGE_VALUES: [&str; 5] = [IMAGE, "daemon.image", "apps.builder", "backup.resticImage", "backup.rcloneImage"];
+/// The values with the images that projects use beside those of builds and add-ons. Each is an image, or a map of images.
+const IMAGE_VALUES: [&str; 4] = [IMAGE, "daemon.image", "backup.resticImage", "backup.rcloneImage"];
 
 /// Registries on which a private image says nothing about the images of other owners.
 const SHARED_HOSTS: [&str; 4] = ["docker.io", "ghcr.io", "quay.io", "gcr.io"];
@@ -41,7 +41,8 @@ pub(super) fn images(values: &Values) -> Vec<&str> {
     let prefixes = private_prefixes(values);
     let mut all = texts(values, LIST);
     let of_addons = ADDON_IMAGES.into_iter().map(|(value, _)| value).chain(["apps.addons.images.scratch"]);
-    for image in IMAGE_VALUES.into_iter().chain(of_addons).flat_map(|name| texts(values, name)) {
+    let of_builds = BUILD_IMAGES.map(|(value, _)| value);
+    for image in IMAGE_VALUES.into_iter().chain(of_builds).chain(of_addons).flat_map(|name| texts(values, name)) {
         if prefixes.iter().any(|prefix| image.starts_with(prefix.as_str())) && !all.contains(&image) {
             all.push(image);
         }

@@ -6,7 +6,7 @@ use bko_registry::{Digest, Reference};
 
 /// The address of the relay, as images name it.
 pub const HOST: &str = "registry.bko-apps.svc:5001";
-/// The address at which it serves only the default builder. The daemons of forks reach no other.
+/// The address at which it serves only the images of builds. The daemons of forks reach no other.
 pub(crate) const BUILDER_HOST: &str = "registry.bko-apps.svc:5002";
 const DEFAULT_TAG: &str = "latest";
 

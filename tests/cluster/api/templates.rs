@@ -26,7 +26,7 @@ async fn publish(image: &str) -> Result<String> {
     let (_, made) = gitea.api("POST", "user/repos", json!({"name": NAME, "auto_init": true})).await?;
     let template = format!(
         "# slogan: A <b>bold</b> \u{202e}blog\n# port: 8080\nservices:\n  blog:\n    image: {image}\n    \
-         environment:\n      - SERVICE_URL_BLOG_8080\n      - KEY=${{LICENCE:?}}\n"
+         environment:\n      - SERVICE_URL_BLOG_8080\n      - KEY=${{LICENCE:?}}\n      - HELLO=${{GREETING}}\n"
     );
     let path = format!("repos/{USER}/{NAME}/contents/templates/compose/blog.yaml");
     let (status, answer) = gitea.api("POST", &path, json!({"content": BASE64_STANDARD.encode(template)})).await?;
@@ -65,7 +65,7 @@ async fn use_catalogue(cluster: &Cluster, console: &Console, project: &Project, 
     let list = dana.call("GET /ui/apps/-/templates?q=blog", Value::Null).await?;
     mentions(&list.body, &["template=blog", "&lt;b&gt;bold"])?;
     let review = dana.call(&format!("GET /ui/apps/{NAME}/stack?template=blog"), Value::Null).await?;
-    mentions(&review.body, &[image, "templated.apps.example", "var-LICENCE"])?;
+    mentions(&review.body, &[image, "templated.apps.example", "var-LICENCE", "var-GREETING"])?;
 
     let app = format!("/api/projects/{NAME}");
     let deploy = format!("POST {app}/stack");

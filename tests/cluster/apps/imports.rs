@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::AppSpec;
 use bko_apps_core::{image, procfile, project, settings_file};
+use bko_base::{document, emit};
 use bko_testkit::executable::executable;
 use bko_testkit::garage::Garage;
 use bko_testkit::{Cluster, ROOT, Test, process, test};
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::apps::buckets::serve_from;
 use bko_testkit::apps::platform::{Platform, push_config};
-use bko_testkit::apps::project::Project;
+use bko_testkit::apps::project::{Project, text};
 
 const EXAMPLES: &str = "tests/apps/imports";
 
@@ -63,12 +64,22 @@ impl<'a> Checkout<'a> {
         Ok(())
     }
 
-    /// The verb that imports it. An example may name the value of `--service` in a file of that name.
-    fn init(&self) -> String {
-        match self.text("service").trim() {
-            "" => "init".to_owned(),
-            service => format!("init --service {service}"),
+    /// Replaces each process's own image or build in `shpyrd.yaml`, and returns whether one runs the app's image.
+    fn use_stand_in(&self, image: &str) -> Result<bool> {
+        let mut settings = document::parse_value(&self.text("shpyrd.yaml")).map_err(anyhow::Error::msg)?;
+        let mut is_built = false;
+        for process in settings["processes"].as_object_mut().context("it has no process")?.values_mut() {
+            let process = process.as_object_mut().context("a process is no mapping")?;
+            if process.remove("build").or_else(|| process.remove("image")).is_some() {
+                process.insert("image".into(), image.into());
+            } else {
+                is_built = true;
+            }
+            // The stand-in has no list of users in which a name could be found.
+            process.retain(|key, user| key != "user" || text(user).split(':').all(|id| id.parse::<u32>().is_ok()));
         }
+        std::fs::write(self.folder.join("shpyrd.yaml"), emit::to_yaml(&settings))?;
+        Ok(is_built)
     }
 
     fn text(&self, name: &str) -> String {
@@ -96,12 +107,11 @@ async fn for_each_example(check: impl AsyncFn(&str) -> Result<()>) -> Result<()>
     Ok(())
 }
 
-/// To renew an example: `bko-install app init >expected.txt && mv shpyrd.yaml expected.yaml` in its folder, with
-/// `--service` if it has that file.
+/// To renew an example: `bko-install app init >expected.txt && mv shpyrd.yaml expected.yaml` in its folder.
 async fn each_import_writes_its_expected_file(cluster: Arc<Cluster>) -> Result<()> {
     for_each_example(async |example| {
         let checkout = Checkout::of(&cluster, example).await?;
-        let (said, written) = (checkout.app(&checkout.init()).await?, checkout.text("shpyrd.yaml"));
+        let (said, written) = (checkout.app("init").await?, checkout.text("shpyrd.yaml"));
         ensure!(written == checkout.text("expected.yaml"), "it writes:\n{written}");
         ensure!(said.trim() == checkout.text("expected.txt").trim(), "it says:\n{said}");
         Ok(())
@@ -120,7 +130,7 @@ async fn each_import_deploys(cluster: Arc<Cluster>) -> Result<()> {
 
 async fn deploy(cluster: &Cluster, example: &str) -> Result<()> {
     let checkout = Checkout::of(cluster, example).await?;
-    let told: Value = serde_json::from_str(&checkout.app(&format!("{} {example} --json", checkout.init())).await?)?;
+    let told: Value = serde_json::from_str(&checkout.app(&format!("init {example} --json")).await?)?;
     let project = Project::named(cluster, example).await?;
     let required = Vec::from_iter(told["required"].as_array().into_iter().flatten().filter_map(Value::as_str));
     if !required.is_empty() {
@@ -128,7 +138,9 @@ async fn deploy(cluster: &Cluster, example: &str) -> Result<()> {
         checkout.app(&format!("config set {}=x", required.join("=x "))).await?;
     }
     let image = stand_in(&project, &checkout.text("Procfile")).await?;
-    checkout.app(&format!("deploy --no-wait --image {image}")).await?;
+    let is_built = told["summary"].is_null() || checkout.use_stand_in(&image)?;
+    let flag = if is_built { format!(" --image {image}") } else { String::new() };
+    checkout.app(&format!("deploy --no-wait{flag}")).await?;
 
     let name = project::release(example, 1);
     let release = project.until("Release", &name, "/spec/number", json!(1)).await;
@@ -171,7 +183,10 @@ async fn has_all(project: &Project, spec: &AppSpec) -> Result<()> {
         let workload = project.get(kind, &project.workload(name)).await?.to_string();
         let is_mounted = process.volumes.iter().all(|mount| workload.contains(&project::claim(&mount.name)));
         ensure!(is_mounted, "{name} lacks a volume: {workload}");
-        ensure!(made.iter().all(|(var, _)| workload.contains(*var)), "{name} lacks one of {made:?}: {workload}");
+        ensure!(
+            process.has_own_image() || made.iter().all(|(var, _)| workload.contains(*var)),
+            "{name} lacks one of {made:?}: {workload}"
+        );
     }
     Ok(())
 }

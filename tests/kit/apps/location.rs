@@ -5,6 +5,7 @@
 use crate::s3::{BUCKET, Mode, S3};
 use crate::{ROOT, eventually, load_balancer};
 use anyhow::{Result, ensure};
+use bko_apps_core::config::REGISTRY;
 use bko_apps_core::edge;
 use serde_json::json;
 
@@ -78,8 +79,12 @@ pub async fn lose(world: &World, s3: &S3) -> Result<()> {
     let releases = world.get("/apis/shpyrd.io/v1alpha1/releases").await?;
     let images =
         items(&releases["items"]).iter().filter_map(|it| text(&it["spec"]["image"]["reference"]).split_once('@'));
-    let digests = Vec::from_iter(images.map(|(_, digest)| digest));
+    let mut digests = Vec::from_iter(images.map(|(_, digest)| digest));
     ensure!(digests.len() == items(&releases["items"]).len(), "a release names no digest: {releases}");
+    // Those that were built for single processes.
+    let processes = items(&releases["items"]).iter().filter_map(|it| it["spec"]["resolved"].as_object()).flatten();
+    let own = processes.filter_map(|(_, process)| text(&process["pinned"]["image"]["reference"]).split_once('@'));
+    digests.extend(own.filter(|(name, _)| name.starts_with(REGISTRY)).map(|(_, digest)| digest));
     write("digests.txt", digests.join("\n"))?;
     let script = format!(
         "kubectl get namespaces -o name | grep /app- | xargs --no-run-if-empty kubectl delete

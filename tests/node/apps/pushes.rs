@@ -46,6 +46,18 @@ pub(crate) async fn a_new_app_answers(world: &World, pulling: Arc<DropGuard>) ->
     as_admin(world, destroy).await.map(drop)
 }
 
+/// Pushes a folder with only this `index.html` to a new app.
+pub(crate) async fn deploy_a_page(app: Project<'_>, page: &str) -> Result<()> {
+    let token = token(&log_in(app.world, PUSHER, "").await?).await?;
+    let pusher = Pusher { app, git: "git", token: &token };
+    pusher.create().await?;
+    write(&format!("{}/index.html", app.name), page)?;
+    let printed =
+        pusher.sh(0, "git init --quiet; git add .; git commit --quiet -m Begin; git push $REMOTE main").await?;
+    mentions(&printed, &[&format!("remote: Release v1 is live: {}", app.url(""))])?;
+    pusher.serves(1, page).await
+}
+
 async fn shows(app: Project<'_>, page: &str) -> Result<()> {
     let client = app.world.internet.visitor()?.build()?;
     let look = async || mentions(&client.get(app.url("/")).send().await?.text().await?, &[page]);
@@ -98,11 +110,16 @@ impl Pusher<'_> {
         shows(self.app, page).await
     }
 
-    async fn first_push(self) -> Result<()> {
+    async fn create(self) -> Result<()> {
         let name = self.app.name;
         let create =
             format!("bko-install app create {name}; bko-install members set {PUSHER}@example.org developer -a {name}");
-        as_admin(self.app.world, &create).await?;
+        as_admin(self.app.world, &create).await.map(drop)
+    }
+
+    async fn first_push(self) -> Result<()> {
+        let name = self.app.name;
+        self.create().await?;
         let resources = json!({"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"cpu": 1, "memory": "64Mi"}});
         let file = json!({"processes": {"web": {"resources": resources}}, "rollout": {"watch": "0s"}});
         write(&format!("{name}/shpyrd.yaml"), file.to_string())?;

@@ -2,6 +2,7 @@
 
 mod affinity;
 mod hosts;
+mod paths;
 
 use std::sync::Arc;
 
@@ -27,9 +28,10 @@ async fn story(world: &World) -> Result<()> {
         Box::pin(affinity::rollouts(Project { world, name: "sticky" })),
         Box::pin(affinity::sleep(Project { world, name: "napping" })),
         Box::pin(hosts::story(Project { world, name: "site" })),
+        Box::pin(paths::story(Project { world, name: "split" })),
     );
     let outage = Box::pin(affinity::outage(Project { world, name: "orphan" })).await;
-    all(<[_; 4]>::from(told).into_iter().chain([outage]))
+    all(<[_; 5]>::from(told).into_iter().chain([outage]))
 }
 
 /// Deploys an image of the node's registry with this file. The first deploy creates the project.

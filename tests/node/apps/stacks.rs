@@ -5,7 +5,7 @@
 mod celery;
 mod mosquitto;
 pub(crate) mod short;
-mod stack;
+pub(crate) mod stack;
 mod update;
 mod wordpress;
 

@@ -145,10 +145,14 @@ impl World {
         let message = std::fs::read_to_string(self.path("report")).unwrap_or_else(|_| panic!("no report:\n{log}"));
         let report: Report = serde_json::from_str(&message).unwrap();
         assert_eq!(output.status.code(), Some(report.failure.is_some().into()), "{log}");
-        assert_eq!(job::printed_report(&log).as_ref(), report.failure.is_none().then_some(&report), "{log}");
-        let log = log.strip_suffix(&format!("{}{message}\n", job::REPORT)).unwrap_or(&log).to_owned();
+        // The images of processes are only in the printed report.
+        let printed = job::printed_report(&log);
+        let report = Report { images: printed.clone().unwrap_or_default().images, ..report };
+        assert_eq!(printed.as_ref(), report.failure.is_none().then_some(&report), "{log}");
+        let last = format!("{}{}\n", job::REPORT, serde_json::to_string(&report).unwrap());
+        let log = log.strip_suffix(&last).unwrap_or(&log).to_owned();
         assert!(log.lines().all(|line| job::phase(line).is_some()), "{log}");
-        assert!(!log.contains("canary") && !message.contains("canary"), "{log}{message}");
+        assert!(!log.contains("canary") && !message.contains("canary") && !last.contains("canary"), "{log}{message}");
         let scene = self.servers.state();
         assert_eq!(scene.routed, scene.completed, "{log}");
         Built { report, log }

@@ -33,7 +33,7 @@ pub(crate) const SECOND_DATABASE: Slot = Slot { name: "second", ..DATABASE };
 
 impl Slot {
     pub(crate) fn binding(self) -> Binding {
-        Binding { kind: self.kind.name().into(), name: self.name.into(), prefix: None }
+        Binding { kind: self.kind.name().into(), name: self.name.into(), prefix: None, version: None }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use bko_apps_core::api::{API_VERSION, App, Commit, MANAGER, Postgres};
+use bko_apps_core::api::{API_VERSION, App, Build, Commit, MANAGER, Postgres};
 use bko_apps_core::connection::Repository;
 use bko_apps_core::preview::{Observed, Preview, Terms, Variables, data};
 use bko_apps_core::reconcile::{Settings, Unavailable, Write};
@@ -130,6 +130,8 @@ impl Maker<'_> {
         let sha256 = self.context.environment.store_commit(repository, &commit, &id).await.map_err(Stop::Blocked)?;
         // An archive has neither subject nor author, and a preview can do without them.
         let described = self.context.environment.describe_commit(repository, &commit).await.ok();
+        let builds = self.context.requests.of::<Build>(self.parent.metadata.namespace.as_deref());
+        let builds = builds.list::<Build>("").await?;
         // Its status may have changed during the download. Other terms are those of a later pass.
         if live.is_some() {
             let apps = self.context.requests.of::<App>(app.metadata.namespace.as_deref());
@@ -138,6 +140,7 @@ impl Maker<'_> {
             app = now.filter(is_unchanged).ok_or(Error::Overtaken)?;
         }
         tracing::info!(app = preview.name, commit, "deploying a preview");
+        Preview::follow_builds(&mut app, &builds);
         Commit::write(described.as_ref(), &mut app.metadata);
         preview.deploy(&mut app, &preview.terms(commit, variables.hash()), sha256, self.context.server.clock.now());
         match send(self.context, &if live.is_some() { Write::update(&app) } else { Write::create(&app) }).await {

@@ -151,10 +151,10 @@ pub struct BuildSettings {
     /// What turns the source into an image. Default: `auto`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strategy: Option<Strategy>,
-    /// Build arguments, or the environment of buildpacks.
+    /// Build arguments, or the environment of buildpacks and of a static site's build.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<Variable>,
-    /// The builder image of buildpacks, or the frontend's image by digest.
+    /// The builder image of buildpacks or of `strategy: static`, or the frontend's image by digest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub builder: Option<String>,
     /// The builder's buildpacks that run, in this order. Default: those of `project.toml`, else those that it detects.
@@ -166,6 +166,9 @@ pub struct BuildSettings {
     /// The stage to build.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
+    /// How a static site is built and served. With `strategy: auto`, this key says that the source is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub r#static: Option<StaticSite>,
     /// Config vars that the build may mount as secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
@@ -181,11 +184,26 @@ pub struct BuildSettings {
     pub root: Option<bool>,
 }
 
+/// What is not set is detected.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StaticSite {
+    /// The shell command that builds the site, or `none`. Default: the script `build` of `package.json`, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+    /// The folder to serve. Default: the framework's, such as `dist`, or the one with `index.html`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub folder: Option<String>,
+    /// The page in that folder for paths without a file, or `none`. Default: `index.html` in a single-page app.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<String>,
+}
+
 /// What turns a source into an image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Strategy {
-    /// The first that applies: a Dockerfile, a frontend with its plan file, a builder.
+    /// The first that applies: a Dockerfile, a frontend with its plan file, a static site, a builder.
     #[default]
     Auto,
     /// A Dockerfile.
@@ -194,6 +212,8 @@ pub enum Strategy {
     Frontend,
     /// Cloud Native Buildpacks.
     Buildpacks,
+    /// A static site, which nginx serves.
+    Static,
 }
 
 /// An environment variable.
@@ -314,6 +334,9 @@ pub struct Binding {
     /// The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
+    /// The version with which a deploy creates it, such as `"18"`. It does not change an add-on that exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 /// One app for each pull request.

@@ -7,7 +7,9 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Access, BuildSettings, Commit, Exposure, ImageConfig, Source, Strategy, is_default};
+use super::{
+    Access, BuildSettings, BuiltImage, Commit, Exposure, ImageConfig, ProcessBuilds, Source, Strategy, is_default,
+};
 
 /// One source, built once. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -33,6 +35,12 @@ pub struct BuildSpec {
     /// How. `arch` is resolved.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settings: BuildSettings,
+    /// The images of the process types that have their own build.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub processes: ProcessBuilds,
+    /// The digests of such images of earlier builds, by the hash of their inputs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub reusable: BTreeMap<String, String>,
     /// The Secret for base images.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pull_secret: Option<String>,
@@ -66,12 +74,15 @@ pub struct BuildStatus {
     /// The commit that was built, if the source is a Git repository or was pushed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub commit: Option<Commit>,
-    /// The digest of its image.
+    /// The digest of `image`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// Its image, with the Procfile's process types.
+    /// The app's image, with the Procfile's process types. If that is not built, the first of `images` stands for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<Image>,
+    /// The images of the process types that have their own build.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<BuiltImage>,
     /// Its steps, in order. Of very many, the slowest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<Step>,

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DURATION, MountedFile, PublicPort, Site, is_default};
+use super::{BuildSettings, DURATION, MountedFile, PathRoute, PublicPort, Site, is_default};
 
 /// The condition of an App that says whether its processes with `autoscale` follow their load.
 pub const AUTOSCALING: &str = "Autoscaling";
@@ -15,7 +15,7 @@ pub(crate) const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 /// The default of `temporarySize`.
 pub(crate) const TEMPORARY_SIZE: &str = "2Gi";
 /// The process types that an App may name.
-pub(crate) const MOST_PROCESS_TYPES: usize = 64;
+pub const MOST_PROCESS_TYPES: usize = 64;
 
 /// One process type.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -73,6 +73,9 @@ pub struct Process {
     /// An image of its own. The process then gets only the variables of its `env`, and restarts only when it changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// Builds an image of its own from the app's source, instead of `image`. Equal builds share one image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build: Option<ProcessBuild>,
     /// Its own variables. `${NAME}` and `${NAME:-default}` are variables of the app, and `$$` is `$`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
@@ -110,9 +113,31 @@ pub struct Process {
     /// Its public hosts by name, beside the app's own host, which leads to `web`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sites: BTreeMap<String, Site>,
+    /// Paths of the app's hosts that lead to it, such as `/api`. The longest that matches a request wins.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<PathRoute>,
     /// Its public TCP and UDP ports. Each needs an administrator's grant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub public_ports: Vec<PublicPort>,
+}
+
+impl Process {
+    /// Whether it names or builds an image, and so does not run the app's.
+    pub const fn has_own_image(&self) -> bool {
+        self.image.is_some() || self.build.is_some()
+    }
+}
+
+/// How the image of a process is built. `arch` and `timeout` are those of the app's `build`, and cannot be set here.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessBuild {
+    /// The folder to build, from the app's folder, such as `frontend` or `..`. Default: the app's folder.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub context: Option<String>,
+    /// How that folder is built. `dockerfile` starts from it.
+    #[serde(flatten)]
+    pub settings: BuildSettings,
 }
 
 /// What a release gives the pods of a process type where its settings say nothing.

@@ -9,7 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppSpec, Binding, DefaultEnv, Image, PodDefaults, Process, ResolvedProcess, Rollout, RunAs, annotation, is_default,
+    AppSpec, Binding, BuiltImage, DefaultEnv, Image, PodDefaults, Process, ProcessImage, ResolvedProcess, Rollout,
+    RunAs, annotation, is_default,
 };
 
 /// What runs. The controller makes it, and it cannot change.
@@ -32,7 +33,7 @@ pub struct ReleaseSpec {
     /// The Secret for an image of another registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pull_secret: Option<String>,
-    /// The build that made the image.
+    /// The build that made its images.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build: Option<u32>,
     /// The revision of its source.
@@ -111,10 +112,29 @@ pub struct Basis {
 }
 
 impl AppSpec {
+    /// Whether it names process types, and each names or builds its own image.
+    pub fn has_only_own_images(&self) -> bool {
+        !self.processes.is_empty() && self.processes.values().all(Process::has_own_image)
+    }
+
+    /// Whether any process type has its own build.
+    pub fn has_process_builds(&self) -> bool {
+        self.processes.values().any(|process| process.build.is_some())
+    }
+
     /// Whether the app needs neither a source nor an image, because each of its processes has its own image.
     pub fn is_imageless(&self) -> bool {
-        let has_only_own = !self.processes.is_empty() && self.processes.values().all(|it| it.image.is_some());
-        has_only_own && self.source.is_none() && self.image.is_none()
+        self.has_only_own_images() && self.source.is_none() && self.image.is_none()
+    }
+
+    /// Whether its source is built only for processes that have their own build.
+    pub fn builds_only_processes(&self) -> bool {
+        self.source.is_some() && self.has_process_builds() && self.has_only_own_images()
+    }
+
+    /// Whether the app has no image beside those of its processes, with or without a source.
+    pub fn lacks_app_image(&self) -> bool {
+        self.is_imageless() || self.builds_only_processes()
     }
 }
 
@@ -247,9 +267,24 @@ impl ReleaseSpec {
         self.resolved.get(process).and_then(|resolved| resolved.run_as.as_ref()).or(self.run_as.as_ref())
     }
 
-    /// Whether the app has no image of its own, because every process type names one.
+    /// Whether the app has no image of its own, because every process type names or builds one.
     pub fn has_only_process_images(&self) -> bool {
-        !self.processes.is_empty() && self.processes.values().all(|process| process.image.is_some())
+        !self.processes.is_empty() && self.processes.values().all(Process::has_own_image)
+    }
+
+    /// The process types that have their own build, with their images.
+    pub fn built_images(&self) -> impl Iterator<Item = (&str, &Image)> {
+        let built = self.processes.iter().filter(|(_, process)| process.build.is_some());
+        built.map(|(name, _)| (name.as_str(), self.image_of(name)))
+    }
+
+    /// The images that may have been built for it, here or in the app that it was promoted from.
+    pub fn own_images(&self) -> Vec<&Image> {
+        let mut images = Vec::from_iter(self.built_images().map(|(_, image)| image));
+        images.extend((!self.is_imageless()).then_some(&self.image));
+        images.sort_by(|one, other| one.reference.cmp(&other.reference));
+        images.dedup_by(|one, other| one.reference == other.reference);
+        images
     }
 
     /// `web`, or else the first process type.
@@ -268,8 +303,31 @@ impl ReleaseSpec {
     pub(crate) fn repeat_main_process(&mut self) {
         let main = self.main_process().and_then(|main| self.resolved.get(main)).cloned().unwrap_or_default();
         let Some(pinned) = main.pinned else { return };
+        let declared = self.image.declared.take();
         (self.image, self.pull_secret, self.run_as) = (pinned.image, pinned.pull_secret, main.run_as);
-        (self.build, self.revision) = (None, None);
+        if self.built_images().next().is_some() {
+            // The source closes the app whichever image stands for it.
+            self.image.declared = declared;
+        } else {
+            (self.build, self.revision) = (None, None);
+        }
+    }
+
+    /// Takes the images of a build that has repeated its own.
+    pub(crate) fn take_rebuilt(&mut self, app_image: Image, of_processes: &[BuiltImage]) {
+        let is_imageless = self.is_imageless();
+        for built in of_processes {
+            for name in
+                built.processes.iter().filter(|name| self.processes.get(*name).is_some_and(|it| it.build.is_some()))
+            {
+                let pinned = ProcessImage { image: built.image.clone(), pull_secret: None };
+                self.resolved.entry(name.clone()).or_default().pinned = Some(pinned);
+            }
+        }
+        self.image = Image { declared: self.image.declared.take(), ..app_image };
+        if is_imageless {
+            self.repeat_main_process();
+        }
     }
 
     /// The image that was built or deployed for the app, which declares its process types and settings.

@@ -41,6 +41,27 @@ pub struct Site {
     pub domains: Vec<String>,
 }
 
+/// A path of a host that leads to another process or port than the rest of that host.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PathRoute {
+    /// A prefix of whole segments: `/api` matches `/api` and `/api/users`, but not `/apis`.
+    pub path: String,
+    /// Whether the process gets the request without the prefix, which is then in `X-Forwarded-Prefix`. Needs the edge.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub strip: bool,
+    /// The port that requests go to. Default: the process's `port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<i32>,
+    /// What the edge speaks to that port. Default: the process's `protocol` on its `port`, and otherwise `http`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<Protocol>,
+    /// The site whose hosts have the path. Default: the app's own host and its domains.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+}
+
 /// A TCP or UDP port that is reachable from outside once an administrator has granted it.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -72,7 +93,7 @@ pub enum Transport {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcessImage {
-    /// The image, by digest. The process's `image` has the name that it was resolved from.
+    /// The image, by digest. The process's `image` or `build` says where it comes from.
     pub image: Image,
     /// The Secret that pulls it from another registry.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,6 +155,25 @@ pub struct SiteStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
     /// Why it has no route, or lacks one of its hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// What became of a path of the live release.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PathStatus {
+    /// The prefix.
+    pub path: String,
+    /// The process type that it leads to.
+    pub process: String,
+    /// Whether the process gets requests without the prefix.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub strip: bool,
+    /// Where it is reached. Absent while it has no route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// Why it has no route.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

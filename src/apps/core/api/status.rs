@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ConnectionStatus, DomainStatus, Image, InstanceExit, PreviewsStatus, PublicPortStatus, RehearsalPhase,
+    ConnectionStatus, DomainStatus, Image, InstanceExit, PathStatus, PreviewsStatus, PublicPortStatus, RehearsalPhase,
     ScheduleStatus, SiteStatus, is_default,
 };
 
@@ -102,6 +102,9 @@ pub struct AppStatus {
     /// Its sites, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sites: BTreeMap<String, SiteStatus>,
+    /// The paths of its hosts that lead to other processes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<PathStatus>,
     /// Its public TCP and UDP ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<PublicPortStatus>,

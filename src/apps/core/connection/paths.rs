@@ -1,15 +1,16 @@
 //! Which paths of a repository concern an app.
 
-use crate::api::App;
+use crate::api::{App, ProcessBuilds};
 use crate::settings_file::NAMES;
-use crate::settings_file::source::{Following, join};
+use crate::settings_file::source::{Following, app_folder, join};
 
 /// A change whose paths have more bytes concerns every app, since matching takes time.
 const LARGEST_CHANGE: usize = 256 << 10;
 
 /// Whether some change could leave a connected app as it is.
 pub(crate) fn has_paths(app: &App) -> bool {
-    app.spec.connection.as_ref().is_some_and(|connection| !connection.watch.is_empty() || !built_folder(app).is_empty())
+    let builds_all = built_folders(app).iter().any(String::is_empty);
+    app.spec.connection.as_ref().is_some_and(|connection| !connection.watch.is_empty() || !builds_all)
 }
 
 /// Whether a change of these paths concerns an app. One of its `shpyrd.yaml` always does.
@@ -18,31 +19,35 @@ pub fn touches(app: &App, changed: &[String]) -> bool {
     let Some(connection) = app.spec.connection.as_ref().filter(|_| is_small && has_paths(app)) else { return true };
     let home = Following::of(app).map(|following| following.folder).or_else(|| connection.path.clone());
     let settings = NAMES.map(|name| join(home.as_deref().unwrap_or_default(), name));
-    let (folder, only_leaves_out) = (built_folder(app), connection.watch.iter().all(|one| one.starts_with('!')));
+    let (folders, only_leaves_out) = (built_folders(app), connection.watch.iter().all(|one| one.starts_with('!')));
     changed.iter().any(|path| {
-        let (own, top) = (parts(path), parts(&folder));
+        let own = parts(path);
         // The last pattern that fits decides.
         let mut patterns = connection.watch.iter().rev();
         let last = patterns.find(|pattern| covers(pattern.strip_prefix('!').unwrap_or(pattern), &own));
         // A submodule or a link may be a folder above the app's.
-        let is_built = own.starts_with(&top) || top.starts_with(&own);
+        let is_built =
+            folders.iter().map(|folder| parts(folder)).any(|top| own.starts_with(&top) || top.starts_with(&own));
         last.map_or(only_leaves_out && is_built, |pattern| !pattern.starts_with('!'))
             || settings.iter().flatten().any(|file| file == path)
     })
 }
 
-/// What a build gets of the repository. Empty for all of it.
-fn built_folder(app: &App) -> String {
+/// What the builds get of the repository. An empty one stands for all of it.
+fn built_folders(app: &App) -> Vec<String> {
     let (connection, source) = (app.spec.connection.as_ref(), app.spec.source.as_ref());
-    let folder = match source {
+    let path = connection.and_then(|connection| connection.path.clone()).unwrap_or_default();
+    let (context, home) = match source {
         Some(source) if source.git.as_ref().map(|git| &git.url) == connection.map(|it| &it.url) => {
-            source.sub_path.as_deref()
+            (source.sub_path.clone().unwrap_or_default(), app_folder(source))
         }
         // An archive that begins above the app does not say where.
-        Some(source) if source.app_path.is_some() => None,
-        _ => connection.and_then(|connection| connection.path.as_deref()),
+        Some(source) if source.app_path.is_some() => (String::new(), path),
+        _ => (path.clone(), path),
     };
-    join("", folder.unwrap_or_default()).unwrap_or_default()
+    let builds = ProcessBuilds::of(&app.spec);
+    let of_processes = builds.images.iter().map(|image| join(&home, image.context()));
+    of_processes.chain([join("", &context)]).map(Option::unwrap_or_default).collect()
 }
 
 fn parts(path: &str) -> Vec<&str> {
@@ -95,6 +100,23 @@ mod tests {
         }
         assert!(!concerns("web", &["!**/*.md"], "web/README.md") && concerns("web", &["!**/*.md"], "web/a.js"));
         assert!(!concerns("web", &["!**/*.md"], "api/a.js"));
+    }
+
+    #[test]
+    fn a_connection_watches_the_contexts_of_processes_too() {
+        let url = "https://git.example/a/b.git";
+        let concerns = |context: &str, path: &str| {
+            let (connection, source) =
+                (json!({"forge": "gitea", "url": url}), json!({"git": {"url": url}, "subPath": "deploy"}));
+            let processes = json!({"api": {"build": {"context": context}}});
+            let spec = json!({"connection": connection, "source": source, "processes": processes});
+            touches(&bko_base::json::from_value(&json!({"metadata": {}, "spec": spec})).unwrap(), &[path.into()])
+        };
+        assert_eq!(
+            ["api/a.py", "deploy/a.conf", "blog/a.md"].map(|path| concerns("../api", path)),
+            [true, true, false]
+        );
+        assert!(concerns("..", "blog/a.md"));
     }
 
     #[test]

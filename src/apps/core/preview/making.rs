@@ -16,10 +16,10 @@ use serde_json::{Value, json};
 use super::limits::Limits;
 use super::terms::{Terms, confine};
 use super::{PARENT, sizes};
-use crate::api::{API_VERSION, App, AppSpec, Blob, Source, annotation, label};
+use crate::api::{API_VERSION, App, AppSpec, Blob, Build, Source, annotation, label};
 use crate::config::Config;
 use crate::settings_file::source::{Following, app_folder};
-use crate::{fork, project, root, settings_file};
+use crate::{fork, project, root, settings_file, static_site};
 
 /// On the namespace: its [`Origin`] in JSON.
 const ORIGIN: &str = "shpyrd.io/preview-origin";
@@ -124,7 +124,10 @@ impl Preview {
         if self.from_fork {
             (settings.env, settings.build.env) = Default::default();
             settings.config.values_mut().for_each(|variable| variable.from = None);
-            settings.processes.values_mut().for_each(|process| (process.env, process.files) = Default::default());
+            for process in settings.processes.values_mut() {
+                (process.env, process.files) = Default::default();
+                process.build.iter_mut().for_each(|build| build.settings.env.clear());
+            }
         }
         settings_file::apply(&settings, &mut app);
         // The paths of an uploaded archive say nothing of the repository.
@@ -132,6 +135,11 @@ impl Preview {
         let built = parent.spec.source.clone().filter(|source| source.git.is_some());
         app.spec.source = Some(Source { git: None, ..built.unwrap_or(Source { sub_path, ..Source::default() }) });
         app
+    }
+
+    /// Keeps the App of a preview with buildpacks while its parent, whose builds these are, uses them.
+    pub fn follow_builds(app: &mut App, of_parent: &[Build]) {
+        static_site::mark(&mut app.metadata, static_site::used_buildpacks(of_parent));
     }
 
     /// Its terms, while it runs this commit and has the variables with this hash.

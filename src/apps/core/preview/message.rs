@@ -39,7 +39,7 @@ fn progress(app: &App, commit: &str) -> Option<(Progress, Option<u32>)> {
 
 /// Whether a process with its own image has a volume, as a database does that is no add-on.
 fn keeps_data_in_processes(app: &App) -> bool {
-    app.spec.processes.values().any(|process| process.image.is_some() && !process.volumes.is_empty())
+    app.spec.processes.values().any(|process| process.has_own_image() && !process.volumes.is_empty())
 }
 
 /// Says which databases of a preview's App start empty even where data is copied, if it has any.

@@ -66,7 +66,7 @@ pub(crate) fn confine(settings: &mut AppSpec, present: Access) {
             command: _, args: _, port: _, protocol: _, size: _, resources: _,
             health_check: _, schedule: _, time_zone: _, timeout: _, stop_timeout: _, sleep: _,
             image: _, env: _, user: _, working_dir: _, files: _, shared_memory: _, host_names: _, after: _, once: _,
-            temporary_folders: _, hostname: _,
+            temporary_folders: _, hostname: _, paths: _, build: _,
         } = process;
         public_ports.clear();
         temporary_size.take_if(|size| millis(size) > millis(TEMPORARY_SIZE));

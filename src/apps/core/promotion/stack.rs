@@ -22,7 +22,7 @@ pub(super) fn corrected(promoted: Process, own: Option<&Process>, theirs: &Proce
         public_ports: own.unwrap_or(theirs).public_ports.clone(),
         ..promoted
     };
-    if theirs.image.is_some() {
+    if theirs.has_own_image() {
         (process.command, process.args) = (theirs.command.clone(), theirs.args.clone());
         // Without its volumes, a database would lose its data at each restart.
         if own.is_none() {
@@ -41,7 +41,7 @@ pub fn complete(release: &ReleaseSpec, origin: &AppSpec, app: &mut App) {
     };
     update_point::pin_processes(app, &BTreeMap::from_iter(release.processes.iter().filter_map(pin)));
     let spec = &mut app.spec;
-    for mount in spec.processes.values().filter(|one| one.image.is_some()).flat_map(|one| &one.volumes) {
+    for mount in spec.processes.values().filter(|one| one.has_own_image()).flat_map(|one| &one.volumes) {
         if let Some(request) = origin.volumes.get(&mount.name) {
             spec.volumes.entry(mount.name.clone()).or_insert_with(|| request.clone());
         }

@@ -1,24 +1,24 @@
 //! Each Build from the queue to its end.
 
+use bko_base::json;
 use bko_base::readiness::Why;
-use bko_base::{json, printable};
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::built_images::{self, Fault};
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::{
-    Question, Unavailable, Write, environment, images, quota, source_file, stalled_build, standby, status, stores,
-    support,
+    Question, Write, environment, images, quota, source_file, stalled_build, standby, status, stores, support,
 };
-use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
+use crate::api::{Build, BuildFailure, BuildPhase, BuildStatus};
 use crate::job::{CONTAINER, REPORT_PIECES, Report};
 use crate::rehearsal_request::{RehearsalRequest, is_rehearsal_build};
 use crate::validate::Problem;
-use crate::{fork, image, project, render, scheduler};
+use crate::{fork, render, scheduler};
 
 /// How long after its timeout a build ends whatever its Job does, in seconds.
 const OVERTIME: i64 = 120;
@@ -144,7 +144,7 @@ fn has_turn(pass: &mut Pass<'_>) -> Step<bool> {
 fn startable(pass: &Pass<'_>, build: &Build) -> Result<(), Problem> {
     let (spec, config) = (&build.spec, environment::config_vars(pass));
     // A build that reads its settings from the source learns only there which secrets it needs.
-    let mut needed = spec.settings.secrets.iter().filter(|_| build.settings_folder().is_none());
+    let mut needed = spec.secrets().into_iter().filter(|_| build.settings_folder().is_none());
     if let Some(name) = needed.find(|name| !config.contains_key(*name)) {
         let message = format!("build.secrets lists {name}, but that config var is not set: set it, and deploy again");
         return Err(Problem::new("SecretMissing", message));
@@ -180,12 +180,12 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         if end.has_timed_out {
             return Ok(fail(status, late()));
         }
-        return ended(pass, job, None, status, is_overdue);
+        return ended(pass, (build, job), None, status, is_overdue);
     }
     if let Some(job) = job
         && pass.has_succeeded(job, CONTAINER)?
     {
-        return ended(pass, job, None, status, is_overdue);
+        return ended(pass, (build, job), None, status, is_overdue);
     }
     if is_overdue {
         return Ok(fail(status, late()));
@@ -212,17 +212,17 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
     if runs.is_none() {
         pass.look_briskly(&pods, status.started_at.as_ref());
     }
-    let log =
-        runs.map(|pod| pass.log(pod, if build.settings_folder().is_some() { REPORT_PIECES } else { 1 })).transpose()?;
+    let is_long = build.settings_folder().is_some() || !build.spec.processes.images.is_empty();
+    let log = runs.map(|pod| pass.log(pod, if is_long { REPORT_PIECES } else { 1 })).transpose()?;
     if let Some(report) = log.and_then(crate::job::printed_report) {
-        return ended(pass, job, Some(report), status, is_overdue);
+        return ended(pass, (build, job), Some(report), status, is_overdue);
     }
     Ok((log.and_then(crate::job::phase).unwrap_or(build.phase()), String::new()))
 }
 
 fn ended(
     pass: &mut Pass<'_>,
-    job: &Job,
+    (build, job): (&Build, &Job),
     printed: Option<Report>,
     status: &mut BuildStatus,
     is_overdue: bool,
@@ -231,14 +231,16 @@ fn ended(
     let exit = job::last_exit(&pods, CONTAINER);
     let mut report: Report =
         printed.or_else(|| serde_json::from_str(exit?.message.as_deref()?).ok()).unwrap_or_default();
-    if report.has_file && report.file.is_none() {
+    // These two are only in the printed report.
+    let lacks_images = report.failure.is_none() && report.images.len() < build.spec.processes.images.len();
+    if (report.has_file && report.file.is_none()) || lacks_images {
         let log = last_attempt(&pods).map(|pod| pass.log(pod, REPORT_PIECES)).transpose()?;
-        report.file = log.and_then(crate::job::printed_report).and_then(|printed| printed.file);
+        report = log.and_then(crate::job::printed_report).unwrap_or(report);
     }
-    status.commit = report.commit.map(|commit| commit.sanitized());
-    (status.strategy, status.steps) = (report.strategy, report.steps);
+    status.commit = report.commit.take().map(|commit| commit.sanitized());
+    (status.strategy, status.steps) = (report.strategy, std::mem::take(&mut report.steps));
     (status.total_steps, status.cached_steps) = (report.total_steps, report.cached_steps);
-    if let Some(failure) = report.failure {
+    if let Some(failure) = report.failure.take() {
         let line = failure.line.map(|line| format!("line {line}: ")).unwrap_or_default();
         let step = failure.step.as_ref().map(|step| format!("{step}: ")).unwrap_or_default();
         let message = format!("{line}{step}{}", failure.cause);
@@ -246,11 +248,12 @@ fn ended(
         return Ok((BuildPhase::Failed, message));
     }
     status.source_file = report.file.as_ref().map(|file| json::to_value(file).to_string());
-    match (&report.file, &report.digest) {
-        (Some(file), None) if crate::settings_file::has_only_process_images(&file.settings) => {
+    let is_built = built_images::are_reported(build, &report);
+    match (&report.file, is_built) {
+        (Some(file), false) if crate::settings_file::has_only_process_images(&file.settings) => {
             return Ok((BuildPhase::Superseded, format!("every process in {} has its own image", file.place)));
         }
-        (Some(file), None) => {
+        (Some(file), false) => {
             return Ok((BuildPhase::Superseded, format!("{} requires different build settings", file.place)));
         }
         (None, _) if report.has_file => {
@@ -259,32 +262,15 @@ fn ended(
         }
         _ => {}
     }
-    let Some(digest) = report.digest else {
+    if !is_built {
         return Ok(fail(status, Problem::new("BuildFailed", without_result(exit))));
-    };
-    // The registry is believed, not the report.
-    let reference = format!("{}@{}", project::repository(pass.config, &pass.id), printable::line(&digest, 80));
-    status.digest = Some(digest);
-    let mut found = images::inspect(pass, &reference, None)?;
-    if found.is_ok() && status.strategy == Some(Strategy::Buildpacks) {
-        found = stores::keep(pass, &reference)?.and(found);
     }
-    let checked = match found {
-        Ok(found) => image::check(&found, &pass.observed.architectures).map(|()| found),
-        Err(Unavailable::Missing(why)) => {
-            Err(Problem::new("ImageNotFound", format!("cannot find the image that the build pushed: {why}")))
-        }
-        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) if is_overdue => {
-            Err(Problem::new("RegistryUnavailable", why))
-        }
-        Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => return Ok((BuildPhase::Pushing, why)),
-    };
-    Ok(match checked {
-        Ok(found) => {
-            status.image = Some(Image { declared: report.declared, ..image::with_procfile(found, &report.procfile) });
-            (BuildPhase::Succeeded, String::new())
-        }
-        Err(problem) => fail(status, problem),
+    status.digest = report.digest.clone().or_else(|| report.images.first().map(|first| first.digest.clone()));
+    Ok(match built_images::record(pass, build, report, status)? {
+        Ok(()) => (BuildPhase::Succeeded, String::new()),
+        Err(Fault::Failed(problem)) => fail(status, problem),
+        Err(Fault::Away(why)) if is_overdue => fail(status, Problem::new("RegistryUnavailable", why)),
+        Err(Fault::Away(why)) => (BuildPhase::Pushing, why),
     })
 }
 

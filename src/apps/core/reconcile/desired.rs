@@ -14,6 +14,7 @@ use super::config_vars::{self, Missing};
 use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
+use super::process_builds::Built;
 use super::{
     Write, commits, default_env, health_checks, identity, kept_images, openness, process_images, process_secrets,
     process_users, quota, rehearsals, rollout, schedules, sizes, source_file, volumes,
@@ -162,7 +163,7 @@ fn in_spite_of_failure(pass: &Pass<'_>, mut basis: Basis, bound: Bound) -> Resul
     };
     // This release does not have the images and users that the processes ask for, so those requests stay open.
     basis.pins.clone_from(&old.basis.pins);
-    let has_own = pass.app.spec.processes.values().any(|process| process.image.is_some() || process.user.is_some());
+    let has_own = pass.app.spec.processes.values().any(|process| process.has_own_image() || process.user.is_some());
     if has_own && basis.image == old.basis.image && !sizes::differ_alone(&basis, &old.basis) {
         basis.processes.clone_from(&old.basis.processes);
     }
@@ -194,10 +195,15 @@ fn has_new_processes(pass: &Pass<'_>, new: &Basis, old: &Basis) -> bool {
     process_images::is_update(pass) || (new.processes != old.processes && !is_only_resize)
 }
 
-/// The App's processes with every default resolved. `image` is the app's.
-fn resolved_processes(pass: &Pass<'_>, image: &Image, past: Past) -> Result<BTreeMap<String, Process>, Problem> {
-    let mut all = process_images::processes(pass, past.image_defaults)?;
-    if !pass.app.spec.is_imageless() {
+/// The App's processes with every default resolved. `image` is the app's, and `built` are those of a new build.
+fn resolved_processes(
+    pass: &Pass<'_>,
+    image: &Image,
+    built: &Built,
+    past: Past,
+) -> Result<BTreeMap<String, Process>, Problem> {
+    let mut all = process_images::processes(pass, built, past.image_defaults)?;
+    if !pass.app.spec.lacks_app_image() {
         all.extend(past.resolve(&settings(pass, image, past), image, pass.config)?);
     }
     Ok(health_checks::with_host(pass, schedules::with_timeouts(pass, all)))
@@ -215,23 +221,27 @@ pub(super) fn composed(
     let is_deploy = basis.image != old.basis.image;
     let past = past(pass);
     // An image that the App asks for is always held against its processes, so that `scale` with a typo is told.
-    let resolved = origin.as_ref().map(|origin| resolved_processes(pass, &origin.image, past)).transpose()?;
+    let resolved =
+        origin.as_ref().map(|origin| resolved_processes(pass, &origin.image, &origin.built, past)).transpose()?;
     let mut new = ReleaseSpec { basis, rollback_to: None, image_defaults: past.image_defaults, ..old.clone() };
+    // An image that only stands for the app's need not be the one that the release repeats.
+    let is_other = |image: &Image| !pass.app.spec.builds_only_processes() && image != old.app_image();
     match origin {
-        Some(Origin { image, build, revision, pull_secret }) if is_deploy || image != *old.app_image() => {
+        Some(Origin { image, build, revision, pull_secret, built }) if is_deploy || is_other(&image) => {
             let run_as = root::is_needed(&image, build.is_some(), promotion::root(pass.app)).then(RunAs::default);
             let processes = resolved.unwrap_or_default();
             new = ReleaseSpec { image, build, revision, pull_secret, processes, run_as, ..new };
-            process_images::pin(pass, &mut new)?;
+            process_images::pin(pass, &built, &mut new)?;
         }
-        _ if has_new_processes(pass, &new.basis, &old.basis) => {
-            if resolved.is_none() && old.is_imageless() && !pass.app.spec.is_imageless() {
+        origin if has_new_processes(pass, &new.basis, &old.basis) => {
+            if resolved.is_none() && old.is_imageless() && !pass.app.spec.lacks_app_image() {
                 let message =
                     "the app has no image for its processes without `image`: give each one, or run `app deploy`";
                 return Err(Problem::new("NoSource", message));
             }
-            new.processes = resolved_processes(pass, old.app_image(), past)?;
-            process_images::pin(pass, &mut new)?;
+            let built = origin.map(|origin| origin.built).unwrap_or_default();
+            new.processes = resolved_processes(pass, old.app_image(), &built, past)?;
+            process_images::pin(pass, &built, &mut new)?;
         }
         _ if new.basis.processes == old.basis.processes => {}
         _ => new.processes = sizes::resized(pass, &old)?,
@@ -281,7 +291,7 @@ fn past(pass: &Pass<'_>) -> Past {
     let running = pass.release(pass.status.live_release).or(pass.coming_release()).map(|release| &release.spec);
     let has_own_web = |spec: &ReleaseSpec| {
         let is_own =
-            |web: &Process| web.image.is_none() && (spec.app_image().config.is_some() || web.command.is_empty());
+            |web: &Process| !web.has_own_image() && (spec.app_image().config.is_some() || web.command.is_empty());
         spec.processes.get(validate::WEB).is_some_and(is_own) && !spec.app_image().processes.contains_key(validate::WEB)
     };
     Past {

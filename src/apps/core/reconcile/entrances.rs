@@ -1,4 +1,4 @@
-//! The objects in a project that let clients in from outside: those of sites, and those of public ports.
+//! The objects in a project that let clients in from outside: those of sites, paths and public ports.
 
 use bko_base::object::Live;
 use bko_workload::live::{self, LiveExt as _};
@@ -12,7 +12,7 @@ use crate::api::label;
 /// Writes them, and returns all that `workloads::prune` is to leave alone. That would wait for the end of a rollout,
 /// whereas a site or a port that was closed is deleted here at once.
 pub(super) fn keep(pass: &mut Pass<'_>, route: &Route) -> Step<Vec<Value>> {
-    let mut objects = route.site_objects(pass);
+    let mut objects = route.project_objects(pass);
     objects.extend(public_ports::objects(pass)?);
     workloads::keep(pass, &objects);
     if workloads::is_outdated(pass) {

@@ -5,16 +5,19 @@ use std::collections::BTreeMap;
 use bko_base::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
-use super::{ImageQuery, Observed, Question, Unavailable, Write, connection, openness, source_file, support};
+use super::{
+    ImageQuery, Observed, Question, Unavailable, Write, connection, openness, process_builds, source_file, support,
+};
 use crate::api::{
-    App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, ReadySubject, Source, annotation, label,
+    App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, ProcessBuilds, ReadySubject, Source, annotation,
+    label,
 };
 use crate::config::{Config, REGISTRY, STORE};
 use crate::connection::{SOURCE, follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
 use crate::project::{self, User};
 use crate::validate::{ARCHITECTURES, Problem};
-use crate::{image, no_cache, promotion, render};
+use crate::{image, no_cache, promotion, render, static_site};
 
 /// Before an image that is missing or unusable is looked at again, in seconds.
 pub(super) const RECHECK: u64 = 300;
@@ -28,12 +31,20 @@ pub(super) struct Origin {
     pub(super) build: Option<u32>,
     pub(super) revision: Option<String>,
     pub(super) pull_secret: Option<String>,
+    /// The images that the same build has made for process types.
+    pub(super) built: process_builds::Built,
 }
 
 impl Origin {
     /// The origin of an image that `build` has made.
     pub(super) fn built(build: &Build, image: Image) -> Self {
-        Self { image, build: Some(build.spec.number), revision: build.spec.revision.clone(), pull_secret: None }
+        let (number, revision) = (build.spec.number, build.spec.revision.clone());
+        Self { image, build: Some(number), revision, pull_secret: None, built: process_builds::of(build) }
+    }
+
+    /// The origin of an image that a registry has.
+    pub(super) fn pulled(image: Image, revision: Option<String>, pull_secret: Option<String>) -> Self {
+        Self { image, build: None, revision, pull_secret, built: process_builds::Built::new() }
     }
 }
 
@@ -51,7 +62,12 @@ pub(super) fn request(pass: &Pass<'_>) -> String {
     let (spec, asked) =
         (&pass.app.spec, [annotation::DEPLOYED_AT, annotation::REBUILD_AT].map(|name| pass.annotation(name)));
     let settings = spec.source.as_ref().map(|_| &spec.build);
-    hash(&json::to_value(&(&spec.source, settings, &spec.image, &spec.image_pull_secret, asked)))
+    let of_app = json::to_value(&(&spec.source, settings, &spec.image, &spec.image_pull_secret, asked));
+    // Stored hashes have no part for the builds of processes.
+    match spec.source.is_some() && spec.has_process_builds() {
+        true => hash(&json::to_value(&(of_app, ProcessBuilds::of(spec)))),
+        false => hash(&of_app),
+    }
 }
 
 /// The `basis.image` of a rollback. It holds until the request changes, whatever is built or pushed.
@@ -147,7 +163,7 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
     let pull_secret = pull_secret(pass, Some(reference));
     if let Some(Pinned { image, .. }) = pass.status.image.clone().filter(|pinned| pinned.basis == request) {
         let revision = promotion::revision(pass.app);
-        return Ok(Answer::Ready(request, Box::new(Origin { image, build: None, revision, pull_secret })));
+        return Ok(Answer::Ready(request, Box::new(Origin::pulled(image, revision, pull_secret))));
     }
     if released == request {
         return Ok(Answer::Released);
@@ -345,7 +361,9 @@ pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
         metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_FROM_SOURCE.into(), folder);
     }
     let spec = BuildSpec { app: pass.name.into(), number, settings, pull_secret: pull_secret(pass, None), ..spec };
-    let build = no_cache::mark(pass.app, &pass.builds, Build { metadata, spec, status: None });
+    let build = process_builds::complete(pass, Build { metadata, spec, status: None });
+    let mut build = no_cache::mark(pass.app, &pass.builds, build);
+    static_site::mark(&mut build.metadata, static_site::needs_mark(pass.app, &pass.builds));
     pass.write(Write::create(&build));
     number
 }

@@ -1,5 +1,6 @@
 //! A process that writes to a volume keeps its own image through a rollback, because a newer server may have converted
-//! its files. Its settings stay with the image, since they may differ by version, as the path of the data does.
+//! its files. Its settings stay with the image, since they may differ by version, as the path of the data does. An
+//! image of the process's own `build` is the team's code, and returns as the app's does.
 
 use k8s_openapi::api::apps::v1::Deployment;
 
@@ -60,8 +61,9 @@ pub(super) fn keep_in(pass: &Pass<'_>, old: &ReleaseSpec) -> ReleaseSpec {
             continue;
         };
         // These concern the other processes, which do return.
-        let Process { after, host_names, sites, public_ports, .. } = returning.clone();
-        spec.processes.insert(name.clone(), Process { after, host_names, sites, public_ports, ..process.clone() });
+        let Process { after, host_names, sites, paths, public_ports, .. } = returning.clone();
+        let kept = Process { after, host_names, sites, paths, public_ports, ..process.clone() };
+        spec.processes.insert(name.clone(), kept);
         spec.resolved.insert(name.clone(), resolved.clone());
     }
     if old.is_imageless() {

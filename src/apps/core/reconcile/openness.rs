@@ -77,7 +77,7 @@ fn excess(pass: &Pass<'_>, image: &Image) -> Option<String> {
 /// `app create` gives an App the installation's default. One that was made otherwise must not go live as public.
 pub(super) fn check_first(pass: &Pass<'_>) -> Result<(), Problem> {
     let (spec, default) = (&pass.app.spec, pass.config.default_access);
-    let has_image = spec.image.is_some() || spec.processes.values().any(|process| process.image.is_some());
+    let has_image = spec.image.is_some() || spec.processes.values().any(|process| process.has_own_image());
     let is_first = pass.status.latest_release.is_none() && (spec.source.is_some() || has_image);
     if !is_first || spec.access.is_some() || default == Access::Public {
         return Ok(());

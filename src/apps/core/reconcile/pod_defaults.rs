@@ -92,7 +92,7 @@ fn needs_stable_name(pass: &Pass<'_>, release: &ReleaseSpec, name: &str, process
     !inherited::is_run(name, process)
         && !process.once
         && volumes::is_single(pass, process)
-        && written.any(|mount| process.image.is_some() || is_declared(&mount.path))
+        && written.any(|mount| process.has_own_image() || is_declared(&mount.path))
 }
 
 /// The host name under which a process has its data so far. An earlier version gave it the name of its pod.

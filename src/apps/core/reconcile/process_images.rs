@@ -1,7 +1,8 @@
 //! The images of the processes that have their own: which digest each runs.
 //!
 //! A process keeps the digest of its last release while its `image` reads the same. Only the annotation
-//! `shpyrd.io/pinned-images` moves it.
+//! `shpyrd.io/pinned-images` moves it. A process with its own `build` gets the image of the release's build, or that
+//! of a promotion.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,10 @@ use serde::Deserialize;
 use super::Unavailable;
 use super::context::{Pass, State, Step, Stop, hash};
 use super::images::{self, Answer, Origin};
+use super::process_builds::{self, Built};
 use crate::api::{AppPhase, Image, Pinned, Process, ProcessImage, ReleaseSpec, ResolvedProcess, annotation};
 use crate::image;
+use crate::promotion::Promotion;
 use crate::validate::{self, Problem};
 
 /// How many images the status remembers: those of a deploy and of a rehearsal, twice over.
@@ -86,7 +89,7 @@ fn pending_key(pass: &Pass<'_>, reference: &str) -> String {
 }
 
 fn wanted<'a>(pass: &Pass<'a>) -> Result<Vec<Wanted<'a>>, Problem> {
-    let (app, updates, mut all) = (pass.app, updates(pass)?, Vec::new());
+    let (app, updates, mut all) = (pass.app, updates(pass)?, promoted(pass));
     for (process, settings) in &app.spec.processes {
         let Some(written) = &settings.image else { continue };
         let digest = updates.get(process).filter(|update| update.image == *written).map(|update| &update.digest);
@@ -98,6 +101,23 @@ fn wanted<'a>(pass: &Pass<'a>) -> Result<Vec<Wanted<'a>>, Problem> {
         all.push(Wanted { process, reference, pull_secret: images::pull_secret(pass, Some(written.as_str())), known });
     }
     Ok(all)
+}
+
+/// The built images that a promotion has brought, unless a rollback has replaced them since.
+fn promoted<'a>(pass: &Pass<'a>) -> Vec<Wanted<'a>> {
+    let (app, latest) = (pass.app, pass.releases.last().copied().map(|latest| &latest.spec));
+    let is_rolled_back = latest.is_some_and(|latest| latest.basis.image == images::rolled_back(pass));
+    let mut references = Promotion::of(app).filter(|_| !is_rolled_back).unwrap_or_default().built;
+    let mut all = Vec::new();
+    for (process, _) in app.spec.processes.iter().filter(|(_, settings)| settings.build.is_some()) {
+        let Some(reference) = references.remove(process) else { continue };
+        let key = pending_key(pass, &reference);
+        let pending = pass.status.pending_images.iter().find(|pinned| pinned.basis == key).map(|it| &it.image);
+        let released = latest.into_iter().flat_map(ReleaseSpec::built_images).map(|(_, image)| image);
+        let known = released.filter(|image| image.reference == reference).chain(pending).next().cloned();
+        all.push(Wanted { process, reference, pull_secret: None, known });
+    }
+    all
 }
 
 /// Resolves all images that are not known yet, in one question. Returns why one cannot run.
@@ -139,12 +159,18 @@ pub(super) fn look_up(pass: &mut Pass<'_>) -> Step<Result<(), State>> {
     Ok(Err(state))
 }
 
-/// The images by process, once [`look_up`] has succeeded.
-fn pins(pass: &Pass<'_>) -> Result<BTreeMap<String, ProcessImage>, Problem> {
+/// The images by process, once [`look_up`] has succeeded. `built` are those of a new build.
+fn pins(pass: &Pass<'_>, built: &Built) -> Result<BTreeMap<String, ProcessImage>, Problem> {
     let mut all = BTreeMap::new();
     for Wanted { process, reference, pull_secret, known } in wanted(pass)? {
         let unknown = || Problem::new("ImageNotFound", format!("processes.{process}: image {reference} is not pinned"));
         all.insert(process.to_owned(), ProcessImage { image: known.ok_or_else(unknown)?, pull_secret });
+    }
+    for (name, process) in &pass.app.spec.processes {
+        if process.build.is_some() && !all.contains_key(name) {
+            let image = built.get(name).cloned().map_or_else(|| process_builds::released(pass, name, process), Ok)?;
+            all.insert(name.clone(), ProcessImage { image, pull_secret: None });
+        }
     }
     Ok(all)
 }
@@ -153,10 +179,12 @@ fn pins(pass: &Pass<'_>) -> Result<BTreeMap<String, ProcessImage>, Problem> {
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
     let answer = images::answer(pass)?;
     let released = pass.releases.last().map(|latest| latest.spec.basis.image.clone()).unwrap_or_default();
-    if !pass.app.spec.is_imageless() || released == images::rolled_back(pass) {
+    let promotion = Promotion::of(pass.app);
+    let awaits_source = pass.app.spec.has_process_builds() && promotion.is_none() && pass.releases.is_empty();
+    if !pass.app.spec.is_imageless() || awaits_source || released == images::rolled_back(pass) {
         return Ok(answer);
     }
-    let mut all = match look_up(pass)?.and_then(|()| pins(pass).map_err(State::from)) {
+    let mut all = match look_up(pass)?.and_then(|()| pins(pass, &Built::new()).map_err(State::from)) {
         Ok(all) => all,
         Err(state) if state.phase == AppPhase::Pending => return Ok(Answer::Waiting(state)),
         // The request stays open, so that the deploy goes on once the image can be read.
@@ -164,15 +192,20 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
     };
     let main = all.remove(validate::WEB).or_else(|| all.into_values().next());
     let Some(ProcessImage { image, pull_secret }) = main else { return Ok(answer) };
-    let request = images::request(pass);
+    let (request, Promotion { revision, declared, .. }) = (images::request(pass), promotion.unwrap_or_default());
+    let image = Image { declared, ..image };
     pass.status.image = Some(Pinned { basis: request.clone(), image: image.clone() });
-    Ok(Answer::Ready(request, Box::new(Origin { image, build: None, revision: None, pull_secret })))
+    Ok(Answer::Ready(request, Box::new(Origin::pulled(image, revision, pull_secret))))
 }
 
 /// The App's processes with their own image, with every default resolved.
-pub(super) fn processes(pass: &Pass<'_>, is_sparing: bool) -> Result<BTreeMap<String, Process>, Problem> {
+pub(super) fn processes(
+    pass: &Pass<'_>,
+    built: &Built,
+    is_sparing: bool,
+) -> Result<BTreeMap<String, Process>, Problem> {
     let mut all = BTreeMap::new();
-    for (name, pinned) in pins(pass)? {
+    for (name, pinned) in pins(pass, built)? {
         let Some(given) = pass.app.spec.processes.get(&name) else { continue };
         let process = validate::with_image_defaults(&name, given, &pinned.image);
         let process = validate::sized(&name, process, pass.config, is_sparing)?;
@@ -182,10 +215,10 @@ pub(super) fn processes(pass: &Pass<'_>, is_sparing: bool) -> Result<BTreeMap<St
 }
 
 /// Gives a new release the images of those processes. Their users and Secrets follow later.
-pub(super) fn pin(pass: &Pass<'_>, spec: &mut ReleaseSpec) -> Result<(), Problem> {
+pub(super) fn pin(pass: &Pass<'_>, built: &Built, spec: &mut ReleaseSpec) -> Result<(), Problem> {
     let resolved = |pinned| ResolvedProcess { pinned: Some(pinned), ..ResolvedProcess::default() };
-    spec.resolved = pins(pass)?.into_iter().map(|(name, pinned)| (name, resolved(pinned))).collect();
-    if pass.app.spec.is_imageless() {
+    spec.resolved = pins(pass, built)?.into_iter().map(|(name, pinned)| (name, resolved(pinned))).collect();
+    if pass.app.spec.lacks_app_image() {
         spec.repeat_main_process();
     }
     Ok(())

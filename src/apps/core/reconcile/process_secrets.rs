@@ -61,7 +61,7 @@ fn content(
         if size > template::LONGEST_RESULT {
             return Err(too_large());
         }
-        data.insert(entry.key, ByteString(text.into_bytes()));
+        data.insert(entry.stored_key(value_of), ByteString(text.into_bytes()));
     }
     Ok(data)
 }

@@ -16,7 +16,7 @@ type Ids = (u32, Option<u32>);
 /// Sets the user of each such process. Consent to root is looked at for each release.
 pub(super) fn decide(pass: &Pass<'_>, mut spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
     let (mut users, mut named) = (Vec::new(), Vec::new());
-    for (name, process) in spec.processes.iter().filter(|(_, one)| one.image.is_some() || one.user.is_some()) {
+    for (name, process) in spec.processes.iter().filter(|(_, one)| one.has_own_image() || one.user.is_some()) {
         match known_ids(pass, &spec, name, process) {
             Some(ids) => users.push((name.clone(), ids)),
             None => named.push((name.clone(), query(pass, &spec, name, process))),
@@ -48,7 +48,8 @@ pub(super) fn decide(pass: &Pass<'_>, mut spec: ReleaseSpec) -> Step<Result<Rele
 fn known_ids(pass: &Pass<'_>, spec: &ReleaseSpec, name: &str, process: &Process) -> Option<Ids> {
     let image = spec.image_of(name);
     let Some(given) = &process.user else {
-        let config = image.config.as_ref();
+        let is_root = process.build.as_ref().is_some_and(|build| build.settings.root == Some(true));
+        let config = image.config.as_ref().filter(|_| !is_root);
         return Some((config.and_then(|it| it.uid).unwrap_or(0), config.and_then(|it| it.gid)));
     };
     if let (Some(uid), gid) = user::numbers(given)

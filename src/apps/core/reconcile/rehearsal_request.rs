@@ -146,7 +146,7 @@ fn pinned_image(pass: &Pass<'_>, reference: &str) -> Step<Result<Origin, Problem
     let (reason, why) = match images::look_up(pass, reference, pull_secret.as_ref())? {
         Ok(image) => {
             let checked = image::check(&image, &pass.observed.architectures);
-            return Ok(checked.map(|()| Origin { image, build: None, revision: None, pull_secret }));
+            return Ok(checked.map(|()| Origin::pulled(image, None, pull_secret)));
         }
         Err(Unavailable::Missing(why)) => ("ImageNotFound", why),
         Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => ("RegistryUnavailable", why),

@@ -3,7 +3,7 @@
 //! What is built again is the source of the live release. The App's own may be one that has failed, or was rolled back.
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
-use super::{Question, Unavailable, Write, bindings, desired, images, saved_images, status, volumes};
+use super::{Question, Unavailable, Write, bindings, desired, images, process_builds, saved_images, status, volumes};
 use crate::api::{
     AppPhase, Build, BuildPhase, BuildSpec, Image, ReadySubject, Reason, Release, ReleaseSpec, Restored, annotation,
     label,
@@ -11,7 +11,7 @@ use crate::api::{
 use crate::bindings::{Addon, AddonKind};
 use crate::data_kind::{BackupMethod, DataKind};
 use crate::promotion::Promotion;
-use crate::{image_copy, job, project, render};
+use crate::{image_copy, job, project, render, static_site};
 
 /// Returns what the App waits for. Its workloads and its other requests wait with it.
 pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -23,7 +23,8 @@ pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let is_made = |live: &&Release| {
         let mut copied = image_copy::originals(&live.spec).into_iter();
         let has_copy = copied.any(|original| original.image.reference == live.spec.app_image().reference);
-        live.spec.build.is_some() || (Promotion::last(pass.app).is_some() && !has_copy)
+        let has_built = live.spec.built_images().next().is_some() || (!has_copy && !live.spec.is_imageless());
+        live.spec.build.is_some() || (Promotion::last(pass.app).is_some() && has_built)
     };
     let built = pass.release(pass.status.live_release).filter(is_made);
     let is_released =
@@ -59,17 +60,22 @@ fn undecided(pass: &Pass<'_>) -> Option<State> {
     Some(State { hint: Some(hint), ..State::new(AppPhase::Failed, "UnknownData", message) })
 }
 
-/// Finds out whether the image is still there.
+/// Finds out whether the images are still there.
 fn look(pass: &mut Pass<'_>, live: &Release) -> Step<Option<State>> {
     let nodes = &pass.observed.architectures;
     let fits = |Image { architectures, .. }: &Image| {
         nodes.is_empty() || architectures.is_empty() || nodes.iter().any(|node| architectures.contains(node))
     };
-    let found = images::inspect(pass, &live.spec.app_image().reference, live.spec.pull_secret.as_ref())?;
-    match found.and_then(|image| {
-        fits(&image).then_some(()).ok_or(Unavailable::Missing("the image is built for another architecture".into()))
-    }) {
-        Ok(_) => Ok(None),
+    let mut found = Ok(());
+    for own in live.spec.own_images() {
+        let secret = live.spec.pull_secret.as_ref().filter(|_| own.reference == live.spec.app_image().reference);
+        let answer = images::inspect(pass, &own.reference, secret)?;
+        found = found.and(answer).and_then(|image| {
+            fits(&image).then_some(()).ok_or(Unavailable::Missing("the image is built for another architecture".into()))
+        });
+    }
+    match found {
+        Ok(()) => Ok(None),
         Err(Unavailable::Away(why) | Unavailable::RateLimited(why)) => {
             pass.again(images::RETRY);
             let message = format!("cannot check the image of v{}: {why}", live.spec.number);
@@ -125,12 +131,12 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
             if let Some(state) = awaited(pass)? {
                 return Ok(state);
             }
-            let old = saved_images::substituted(pass, &live.spec)?.unwrap_or_else(|| live.spec.clone());
+            let mut old = saved_images::substituted(pass, &live.spec)?.unwrap_or_else(|| live.spec.clone());
             // With the basis of the latest release, the App asks for nothing that it did not ask for before.
             let basis = pass.releases.last().map_or(&live.spec.basis, |latest| &latest.spec.basis).clone();
-            let image = Image { declared: live.spec.app_image().declared.clone(), ..image };
+            old.take_rebuilt(image, &status.images);
             let (build, reason) = (Some(number), Reason::Deploy);
-            Ok(desired::create(pass, ReleaseSpec { image, build, basis, reason, rollback_to: None, ..old }))
+            Ok(desired::create(pass, ReleaseSpec { build, basis, reason, rollback_to: None, ..old }))
         }
         _ => {
             let why = status.conditions.first().map_or("the build produced no image", |ready| &ready.message);
@@ -141,6 +147,8 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
 
 fn create(pass: &mut Pass<'_>, number: u32, old: &Build) {
     let mut spec = BuildSpec { number, basis: job::RESTORED.into(), automatic: true, ..old.spec.clone() };
+    // The images that the registry still has need no build.
+    spec.reusable = process_builds::digests_by_inputs(old);
     let nodes = &pass.observed.architectures;
     // A build for nodes that this cluster lacks would never get its daemon.
     let open = images::open_architectures(pass.observed, pass.config);
@@ -149,7 +157,13 @@ fn create(pass: &mut Pass<'_>, number: u32, old: &Build) {
     if spec.settings.arch.is_empty() {
         spec.settings.arch = images::architectures(pass.observed, pass.config);
     }
-    let metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
+    let mut metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
+    // With this annotation, later builds may reuse its images.
+    if let Some(asked) = old.metadata.annotations.as_ref().and_then(|all| all.get(annotation::REBUILD_AT)) {
+        metadata.annotations.get_or_insert_default().insert(annotation::REBUILD_AT.into(), asked.clone());
+    }
+    // Only the build that is repeated counts. Later ones, and the App's present settings, may be of another kind.
+    static_site::mark(&mut metadata, static_site::used_buildpacks([old]));
     pass.write(Write::create(&Build { metadata, spec, status: None }));
 }
 

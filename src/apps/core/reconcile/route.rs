@@ -1,7 +1,8 @@
 //! The route of an app behind the edge: whether it has one, and the writes that keep it.
 //!
 //! `hosts` says which hosts it serves, with `dns` and `certificates`. `sleep` says whether it has the waking check,
-//! `backend` where it leads, and `access` keeps its sign-in. `sites` has the app's further routes.
+//! `backend` where it leads, and `access` keeps its sign-in. `sites` has the app's further routes, and
+//! `paths` the further rules of each.
 
 mod access;
 mod backend;
@@ -9,6 +10,7 @@ mod certificates;
 mod dns;
 mod host_set;
 mod hosts;
+mod paths;
 mod sites;
 mod sleep;
 mod web;
@@ -24,6 +26,7 @@ pub use self::access::{guard, has_access, sites_have_access};
 pub use self::backend::follow_instances;
 use self::host_set::HostSet;
 use self::hosts::Group;
+pub(super) use self::paths::in_project as paths_in_project;
 use self::sites::SiteRoute;
 use self::sleep::Sleep;
 use super::context::{Pass, Step};
@@ -76,6 +79,15 @@ fn obstacle(pass: &Pass<'_>) -> Option<&'static str> {
     }
 }
 
+/// Whether the app's own host may have a route, in any routing mode.
+fn is_web_open(pass: &Pass<'_>) -> bool {
+    match pass.config.routing.mode {
+        RoutingMode::None => false,
+        RoutingMode::Edge => !openness::is_internal(pass),
+        RoutingMode::Ingress | RoutingMode::GatewayApi => !openness::is_internal(pass) && !workloads::needs_edge(pass),
+    }
+}
+
 pub(super) fn removal(route: &[Arc<Value>]) -> Plan {
     let staying = route.iter().filter(|live| !Live(live).is_terminating());
     Plan { writes: staying.map(|live| workloads::deletion(live)).collect(), again: None }
@@ -103,9 +115,12 @@ impl Route {
         Ok(())
     }
 
-    /// What the sites need in the project.
-    pub(super) fn site_objects(&self, pass: &Pass<'_>) -> Vec<Value> {
-        self.sites.iter().flat_map(|site| site.project_objects(pass)).collect()
+    /// What the sites and the paths need in the project.
+    pub(super) fn project_objects(&self, pass: &Pass<'_>) -> Vec<Value> {
+        let of_sites = self.sites.iter().filter_map(SiteRoute::routed_name).map(Some);
+        let hosts = Vec::from_iter(is_web_open(pass).then_some(None).into_iter().chain(of_sites));
+        let objects = self.sites.iter().flat_map(|site| site.project_objects(pass));
+        objects.chain(paths::project_objects(pass, &hosts)).collect()
     }
 
     /// What sleep asks of the Deployment of `web`.
@@ -134,7 +149,8 @@ impl Route {
         } else if let Some(owner) = &edge.owner {
             let objects = self.objects(pass, owner);
             let mut others = replace(pass, &objects, of_web);
-            others.retain(|live| edge::is_side_route(live));
+            // The EndpointSlice of `web` stays while its Service has no address.
+            others.retain(|live| Live(live).name() != Some(edge::route_name(pass.name).as_str()));
             pass.plan.writes.extend(removal(&others).writes);
             let revival = self.sleep.revival(pass);
             pass.plan.writes.extend(revival);
@@ -155,6 +171,7 @@ impl Route {
         route.has_waking_check = self.sleep.has_check();
         route.backend = backend::choose(pass, route.has_waking_check);
         route.protocol = web::protocol(pass);
+        route.paths = paths::at_edge(pass, None);
         route.keeps_connections = keeps_connections;
         route.objects()
     }
@@ -162,6 +179,8 @@ impl Route {
     fn tell(&self, pass: &mut Pass<'_>) {
         pass.status.sites.clear();
         self.sites.iter().for_each(|site| site.report(pass));
+        let is_open = is_web_open(pass);
+        paths::report(pass, is_open);
         let of_sites = self.sites.iter().flat_map(|site| &site.hosts.domains);
         pass.status.domains = self.hosts.domains.iter().chain(of_sites).chain(&self.stray).cloned().collect();
         if pass.status.domains.is_empty() {

@@ -37,7 +37,8 @@ fn file_of(build: &Build) -> Option<SourceFile> {
 /// Whether a build has ended without an image, since its file asks for other build settings.
 pub(super) fn asks_for_another(build: &Build) -> bool {
     build.phase() == BuildPhase::Superseded
-        && file_of(build).is_some_and(|file| !file.is_built_by(&build.spec.source, &build.spec.settings))
+        && file_of(build)
+            .is_some_and(|file| !file.is_built_by(&build.spec.source, &build.spec.settings, &build.spec.processes))
 }
 
 /// The App with the file of a build, or why it may not have that. None if there is no such file to take.
@@ -128,10 +129,11 @@ fn check_opens_nothing(app: &App, file: &SourceFile) -> Result<(), error::Proble
 /// Makes the add-ons that the App binds and the project lacks, as a deploy with settings does.
 fn missing_addons(pass: &Pass<'_>, app: &App) -> Step<Vec<Write>> {
     let mut writes = Vec::new();
-    for (kind, name) in app.spec.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
+    for (kind, binding) in app.spec.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, binding))) {
+        let name = &binding.name;
         let all = pass.observed.answers.addons.as_ref().map_or_else(|| ask(Question::Addons), Ok)?;
         let exists = all.get(&kind).into_iter().flatten().any(|addon| addon.metadata.name.as_ref() == Some(name));
-        let mut spec = kind.default_spec();
+        let mut spec = binding.new_spec();
         if pass.preview.is_some() {
             preview::sizes::shrink_addon(kind, &mut spec, pass.config);
         }

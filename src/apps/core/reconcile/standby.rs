@@ -35,7 +35,7 @@ pub(super) fn earned(pass: &Pass<'_>, build: &Build, phase: BuildPhase) -> Optio
     let has_login = spec.source.git.as_ref().is_some_and(|git| git.credentials_secret.is_some());
     // The pushes to a connected branch are those of people, and the fingerprint has the version of its token.
     let is_pushed = connection::follows(pass.app) && has_stored_login(build);
-    let is_plain = spec.settings.secrets.is_empty() && spec.pull_secret.is_none() && (is_pushed || !has_login);
+    let is_plain = spec.secrets().is_empty() && spec.pull_secret.is_none() && (is_pushed || !has_login);
     let is_done = build.phase() != BuildPhase::Queued && matches!(phase, BuildPhase::Succeeded | BuildPhase::Failed);
     let until = pass.now.checked_add(SignedDuration::from_secs(seconds.into())).ok();
     until.filter(|_| seconds > 0 && is_done && is_plain && (is_pushed || !spec.automatic)).map(Time)

@@ -9,23 +9,37 @@ use crate::api::{Build, BuildPhase, Strategy};
 use crate::project::User;
 use crate::stores::{self, KEY, LAST_BUILDER, SECRET};
 
-/// Takes the stores from the image of a build. The write comes before the build's status, so none ends without it.
-pub(super) fn keep(pass: &mut Pass<'_>, reference: &str) -> Step<Result<(), Unavailable>> {
+/// Takes the stores from the images of a build. The write comes before the build's status, so none ends without it.
+pub(super) fn keep(pass: &mut Pass<'_>, references: &[String]) -> Step<Result<(), Unavailable>> {
+    let mut all = Vec::new();
+    for reference in references {
+        match of_image(pass, reference)? {
+            Ok(stores) => all.extend(stores),
+            Err(unavailable) => return Ok(Err(unavailable)),
+        }
+    }
+    let before = pass.secret_text(SECRET, KEY).unwrap_or_default();
+    if let Some(stores) = all.into_iter().reduce(|one, other| stores::merge(before.as_bytes(), &one, &other)) {
+        write(pass, KEY, stores);
+    }
+    Ok(Ok(()))
+}
+
+fn of_image(pass: &Pass<'_>, reference: &str) -> Step<Result<Option<Vec<u8>>, Unavailable>> {
     let label = match pass.observed.answers.stores.get(reference) {
         Some(Ok(Some(label))) => label,
-        Some(Ok(None)) => return Ok(Ok(())),
+        Some(Ok(None)) => return Ok(Ok(None)),
         Some(Err(unavailable)) => return Ok(Err(unavailable.clone())),
         None => {
             let credentials = vec![support::credentials(pass, &User::Pull(pass.id.clone()))];
             return ask(Question::Stores { reference: reference.to_owned(), credentials });
         }
     };
-    let Some(stores) = stores::open(&User::Push(pass.id.clone()).token(&pass.settings.key), label) else {
+    let opened = stores::open(&User::Push(pass.id.clone()).token(&pass.settings.key), label);
+    Ok(opened.map(Some).ok_or_else(|| {
         let why = format!("its label {} cannot be decrypted with the project's key: deploy again", stores::LABEL);
-        return Ok(Err(Unavailable::Missing(why)));
-    };
-    write(pass, KEY, stores);
-    Ok(Ok(()))
+        Unavailable::Missing(why)
+    }))
 }
 
 /// Tells a build with another builder in whose cache the stores are, while the project has none of its own.

@@ -34,10 +34,13 @@ pub(super) fn pin(
 ) -> Step {
     let proxy = release.processes.get(name).filter(|process| is_proxy(release, name, process));
     let (Some(pod), Some(proxy)) = (pod, proxy) else { return Ok(()) };
+    // The configuration of a built proxy is in its image, and may name any process.
+    let is_opaque = proxy.build.is_some() && !crate::image::is_static_site(release.image_of(name));
     let mut missing = Vec::new();
     for (other, process) in release.processes.iter().filter(|(other, process)| *other != name && !process.once) {
         let hosts = order::host_names(other, process);
-        let is_used = proxy.after.contains(other) || words(proxy).any(|word| hosts.contains(host_of(word)));
+        let is_used =
+            is_opaque || proxy.after.contains(other) || words(proxy).any(|word| hosts.contains(host_of(word)));
         let Some(ports) = is_used.then(|| ports(release, other)).flatten().filter(|_| !hosts.is_empty()) else {
             continue;
         };
@@ -86,7 +89,7 @@ fn is_proxy(release: &ReleaseSpec, name: &str, process: &Process) -> bool {
     let of_image = release.image_of(name).config.iter().flat_map(|config| config.entrypoint.iter().chain(&config.cmd));
     let paths = process.files.iter().map(|file| &file.path);
     let mut signs = process.image.iter().chain(&process.command).chain(&process.args).chain(of_image).chain(paths);
-    process.image.is_some()
+    process.has_own_image()
         && signs.any(|text| PROXIES.iter().any(|proxy| text.contains(*proxy)))
         && !words(process).any(|word| word == "udp")
 }
@@ -115,6 +118,7 @@ fn ports(release: &ReleaseSpec, name: &str) -> Option<BTreeSet<i32>> {
     let process = release.processes.get(name)?;
     let mut ports = BTreeSet::from_iter(process.port);
     ports.extend(process.sites.values().filter_map(|site| site.port));
+    ports.extend(process.paths.iter().filter_map(|path| path.port));
     ports.extend(process.public_ports.iter().map(|public| public.target.unwrap_or(public.port)));
     ports.extend(release.image_of(name).config.iter().flat_map(|config| config.exposed.iter().copied()));
     let hosts = order::host_names(name, process);

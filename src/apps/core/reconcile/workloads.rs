@@ -92,7 +92,7 @@ pub(super) fn objects(pass: &mut Pass<'_>, of_web: Dormancy) -> Step<(Vec<Value>
                 pod.hostname = pod.hostname.take().or_else(|| pass.recorded_host_name(name));
             }
             upstreams::pin(pass, template.spec.as_mut(), &release.spec, name, &mut objects)?;
-            if process.image.is_some() {
+            if process.has_own_image() {
                 revision::stamp(template);
             }
         }
@@ -121,7 +121,7 @@ fn fenced(pass: &Pass<'_>, metadata: &ObjectMeta, dormancy: Dormancy) -> ObjectM
 }
 
 /// Whether the app asks for a sign-in or a maintenance page, which no route in its project has.
-fn needs_edge(pass: &Pass<'_>) -> bool {
+pub(super) fn needs_edge(pass: &Pass<'_>) -> bool {
     pass.app.spec.access.unwrap_or_default() != Access::Public || pass.app.spec.maintenance
 }
 
@@ -150,7 +150,7 @@ fn route(pass: &mut Pass<'_>, objects: &mut Vec<Value>) -> Step<Option<Problem>>
     hosts.retain(|host| !taken.contains(host));
     hosts.insert(0, own);
     pass.status.url = Some(format!("http://{}", hosts[0]));
-    objects.push(render::route(&pass.metadata(service), &hosts, routing));
+    objects.push(render::route(&pass.metadata(service), &hosts, &super::route::paths_in_project(pass, None), routing));
     Ok(taken.first().map(|host| Problem::host_taken(host, "belongs to another project")))
 }
 

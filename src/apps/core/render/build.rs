@@ -15,10 +15,19 @@ use crate::api::{Build, Git, Resources, annotation, label};
 use crate::config::{AUDIENCE, Config, STORE};
 use crate::job::{self, FileUse, Order};
 use crate::no_cache;
-use crate::quantity::{Amounts, seconds};
+use crate::quantity::{Amounts, millis, seconds};
 use crate::{credentials, private_images, project, stores};
 
 const USER: i64 = 1000;
+/// What the build of one image is taken to need of the daemon's memory, in bytes.
+const MEMORY_PER_IMAGE: i128 = 1280 << 20;
+/// Each image has a client of the farm in the Job's pod, whose memory is fixed.
+const MOST_PARALLEL_IMAGES: usize = 3;
+
+fn parallel_images(config: &Config) -> usize {
+    let fitting = millis(&config.daemon_memory).and_then(|limit| usize::try_from(limit / 1000 / MEMORY_PER_IMAGE).ok());
+    fitting.map_or(MOST_PARALLEL_IMAGES, |count| count.clamp(1, MOST_PARALLEL_IMAGES))
+}
 
 /// What the pod takes of a project's quota. The steps run in the farm.
 pub(crate) fn build_resources() -> Resources {
@@ -39,7 +48,12 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
         source,
         revision: build.spec.revision.clone(),
         settings: build.spec.settings.clone(),
+        processes: build.spec.processes.clone(),
+        reusable: build.spec.reusable.clone(),
+        parallel: parallel_images(config),
         default_builder: Some(config.builder.clone()).filter(|builder| !builder.is_empty()),
+        static_images: config.static_images.clone(),
+        prefers_buildpacks: crate::static_site::is_marked(&build.metadata),
         image: format!("{}:b{}", project::repository(config, id), build.spec.number),
         farm_url: config.farm_url.clone(),
         repo: project::farm_repo(&build.spec.app, id),
@@ -86,7 +100,7 @@ fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
         (job::CREDENTIALS, secret("push", project::PUSH_SECRET, &[])),
     ];
     let spec = &build.spec;
-    let keys: Vec<&str> = spec.settings.secrets.iter().map(String::as_str).collect();
+    let keys = Vec::from_iter(spec.secrets());
     let mut secrets = secret("secrets", &project::config_secret(&spec.app), &keys);
     // The file in the source may no longer name one that is missing.
     secrets.secret.iter_mut().for_each(|source| source.optional = build.settings_folder().map(|_| true));

@@ -1,4 +1,4 @@
-//! The Services and network policies in a project by which sites and public ports reach their processes.
+//! The Services and network policies in a project by which sites, paths and public ports reach their processes.
 
 use std::collections::BTreeMap;
 
@@ -56,25 +56,28 @@ fn target(port: &PublicPort) -> Option<IntOrString> {
 }
 
 impl Entrance<'_> {
-    /// The Service of a site. Like that of `web`, it has port 80.
-    pub(crate) fn site_service(&self, port: i32, protocol: Protocol) -> Service {
+    /// The Service of a site or a path. Like that of `web`, it has port 80. Without `port`, it leads to each instance's.
+    pub(crate) fn http_service(&self, port: Option<i32>, protocol: Protocol) -> Service {
         let port = ServicePort {
             name: Some(PORT.into()),
             port: 80,
-            target_port: Some(IntOrString::Int(port)),
+            target_port: Some(port.map_or_else(|| IntOrString::String(PORT.into()), IntOrString::Int)),
             app_protocol: (protocol == Protocol::H2c).then(|| "kubernetes.io/h2c".into()),
             ..ServicePort::default()
         };
         Service { metadata: self.metadata.clone(), spec: Some(self.service_spec(vec![port])), status: None }
     }
 
-    /// Lets the edge, or a load balancer that is no pod, reach the port of a site.
-    pub(crate) fn site_policy(&self, port: i32, config: &Config) -> Option<NetworkPolicy> {
+    /// Lets the edge, or a load balancer that is no pod, reach these ports.
+    pub(crate) fn http_policy(&self, ports: impl IntoIterator<Item = i32>, config: &Config) -> Option<NetworkPolicy> {
         let from = balancer_peers(config);
-        let port =
-            NetworkPolicyPort { port: Some(IntOrString::Int(port)), protocol: Some("TCP".into()), end_port: None };
+        let tcp = |port| NetworkPolicyPort {
+            port: Some(IntOrString::Int(port)),
+            protocol: Some("TCP".into()),
+            end_port: None,
+        };
         // An empty list would allow every peer.
-        (!from.is_empty()).then(|| self.policy(Some(from), vec![port]))
+        (!from.is_empty()).then(|| self.policy(Some(from), ports.into_iter().map(tcp).collect()))
     }
 
     /// The Service of public ports.

@@ -25,7 +25,7 @@ pub(super) fn apply(pod: &mut PodSpec, release: &ReleaseSpec, name: &str, proces
         let capabilities = container.security_context.get_or_insert_default().capabilities.get_or_insert_default();
         capabilities.add = Some(CAPABILITIES.map(str::to_owned).into());
     }
-    if process.image.is_some() {
+    if process.has_own_image() {
         as_in_docker(pod, user);
     }
     if !process.env.contains_key("HOME") {

@@ -34,24 +34,31 @@ pub(crate) fn service(metadata: ObjectMeta, app: &str, name: &str, port: i32, pr
     Service { metadata, spec: Some(spec), status: None }
 }
 
-/// The Ingress or HTTPRoute that leads these hosts to the Service of `web`, whose name it has.
+/// The Ingress or HTTPRoute that leads these hosts to the Service of `web`, whose name it has. Each of `paths` is a
+/// prefix with the Service that it leads to instead.
 ///
 /// The order of the keys is part of the stored hash, so this is not built from types. After a rollback, a changed hash
 /// would make an earlier release replace each Ingress, and drop the default class that the API server filled in.
-pub(crate) fn route(metadata: &ObjectMeta, hosts: &[String], routing: &Routing) -> Value {
+pub(crate) fn route(metadata: &ObjectMeta, hosts: &[String], paths: &[(String, String)], routing: &Routing) -> Value {
     let service = &metadata.name;
     if routing.mode == RoutingMode::GatewayApi {
         let (namespace, name) = routing.gateway.split_once('/').unwrap_or_default();
+        let mut rules = vec![json!({"backendRefs": [{"name": service, "port": 80}]})];
+        rules.extend(paths.iter().map(|(prefix, service)| {
+            let matches = json!([{"path": {"type": "PathPrefix", "value": prefix}}]);
+            json!({"matches": matches, "backendRefs": [{"name": service, "port": 80}]})
+        }));
         let spec = json!({
             "parentRefs": [{"namespace": namespace, "name": name}],
             "hostnames": hosts,
-            "rules": [{"backendRefs": [{"name": service, "port": 80}]}],
+            "rules": rules,
         });
         return json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": metadata, "spec": spec});
     }
-    let path =
-        json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": service, "port": {"number": 80}}}});
-    let rules: Vec<Value> = hosts.iter().map(|host| json!({"host": host, "http": {"paths": [path]}})).collect();
+    let path = |prefix: &str, service: Option<&String>| json!({"path": prefix, "pathType": "Prefix", "backend": {"service": {"name": service, "port": {"number": 80}}}});
+    let further = paths.iter().map(|(prefix, service)| path(prefix, Some(service)));
+    let paths = Vec::from_iter([path("/", service.as_ref())].into_iter().chain(further));
+    let rules: Vec<Value> = hosts.iter().map(|host| json!({"host": host, "http": {"paths": paths}})).collect();
     let mut spec = json!({"rules": rules});
     if !routing.ingress_class.is_empty() {
         spec["ingressClassName"] = routing.ingress_class.as_str().into();
@@ -190,7 +197,7 @@ mod tests {
             r#"{"host":"a.example","http":{"paths":[{"path":"/","pathType":"Prefix","#,
             r#""backend":{"service":{"name":"web","port":{"number":80}}}}]}}]}}"#,
         );
-        assert_eq!(route(&metadata, &["a.example".into()], &config.routing).to_string(), stored);
+        assert_eq!(route(&metadata, &["a.example".into()], &[], &config.routing).to_string(), stored);
     }
 
     #[test]

@@ -60,8 +60,11 @@ impl<'a> OneOff<'a> {
             command.splice(..0, [command::SHELL.into(), "-c".into()]);
         }
         // The entrypoint of a process's own image usually starts that image's server.
-        let has_entrypoint = release.spec.image_defaults && self.process.image.is_none();
-        if let Some(config) = release.spec.app_image().config.as_ref().filter(|_| has_entrypoint) {
+        // That of buildpacks is their launcher, without which no program is found.
+        let config = release.spec.image_of(self.name).config.as_ref();
+        let is_launched = self.process.build.is_some() && config.is_some_and(|config| config.buildpacks);
+        let has_entrypoint = is_launched || (release.spec.image_defaults && !self.process.has_own_image());
+        if let Some(config) = config.filter(|_| has_entrypoint) {
             command = command::entered(config, command);
         }
         let like = Process { command, args: Vec::new(), port: None, ..Process::clone(&self.process) };

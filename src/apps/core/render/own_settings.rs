@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use bko_workload::parts;
-use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, KeyToPath, PodSpec, SecretVolumeSource, Volume, VolumeMount};
+use k8s_openapi::api::core::v1::{
+    EmptyDirVolumeSource, EnvVar, KeyToPath, PodSpec, SecretVolumeSource, Volume, VolumeMount,
+};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use crate::api::{EPHEMERAL_STORAGE, Process, ReleaseSpec};
@@ -21,6 +23,23 @@ pub(crate) struct SecretEntry<'a> {
     pub(crate) text: &'a str,
     pub(crate) is_variable: bool,
     pub(crate) is_template: bool,
+}
+
+impl SecretEntry<'_> {
+    /// The key under which the Secret holds it. No pod reads that of a variable that stays unset.
+    pub(crate) fn stored_key(&self, value_of: &dyn Fn(&str) -> Option<String>) -> String {
+        let is_unset = self.is_variable && template::handed_on(self.text).is_some_and(|name| value_of(name).is_none());
+        if is_unset { format!("{}-unset", self.key) } else { self.key.clone() }
+    }
+}
+
+/// A variable whose template `text` is expanded into a Secret.
+fn secret_variable(name: &str, text: &str, secret: &str, key: &str) -> EnvVar {
+    let mut variable = parts::secret_variable(name, secret, key);
+    if let Some(reference) = variable.value_from.as_mut().and_then(|from| from.secret_key_ref.as_mut()) {
+        reference.optional = template::handed_on(text).map(|_| true);
+    }
+    variable
 }
 
 /// What the Secret of a process is made of. A variable without `$` is no secret, since the App shows it.
@@ -63,7 +82,7 @@ fn file_key(index: usize) -> String {
 
 /// Whether the pods of a process go on through releases that do not change it, and so may not mention a release.
 pub(super) fn outlasts_release(release: &ReleaseSpec, name: &str) -> bool {
-    name != RELEASE && release.processes.get(name).is_some_and(|process| process.image.is_some())
+    name != RELEASE && release.processes.get(name).is_some_and(Process::has_own_image)
 }
 
 /// `secret` is the name of the process's Secret.
@@ -74,7 +93,7 @@ pub(super) fn apply(pod: &mut PodSpec, process: &Process, secret: &str) {
         let env = container.env.get_or_insert_default();
         env.retain(|default| default.name != *name);
         env.push(match is_template(text) {
-            true => parts::secret_variable(name, secret, &variable_key(index)),
+            true => secret_variable(name, text, secret, &variable_key(index)),
             false => parts::variable(name, text),
         });
     }
@@ -172,9 +191,10 @@ pub fn expand_settings(
             false => Some(entry.text.to_owned()),
         };
         for variable in container.env.iter_mut().flatten().filter(|it| entry.is_variable && it.name == entry.name) {
-            *variable = parts::secret_variable(entry.name, secret, &entry.key);
+            *variable = secret_variable(entry.name, entry.text, secret, &entry.key);
         }
-        contents.insert(entry.key, text.ok_or_else(|| entry.name.to_owned())?);
+        let key = entry.stored_key(&|name| app_variable(release, stored, name));
+        contents.insert(key, text.ok_or_else(|| entry.name.to_owned())?);
     }
     let files = pod.volumes.iter_mut().flatten().find(|volume| volume.name == FILES);
     if let Some(source) = files.and_then(|volume| volume.secret.as_mut()) {
@@ -213,5 +233,24 @@ mod tests {
         let want = [parts::secret_variable("DB", "scratch", "variable-0"), parts::variable("USER", "app")];
         assert_eq!(pod.containers[0].env, Some(want.to_vec()));
         assert_eq!(expand_settings(&mut pod, &release, "scratch", &|_| None), Err("DB".to_owned()));
+    }
+
+    #[test]
+    fn a_variable_that_is_handed_on_is_unset_until_its_config_var_is_set() {
+        let env = [("A", "${A-}"), ("B", "${B:-}")].map(|(name, text)| (name.to_owned(), text.to_owned()));
+        let process = Process { env: env.into(), ..Process::default() };
+        let mut pod =
+            PodSpec { containers: vec![k8s_openapi::api::core::v1::Container::default()], ..PodSpec::default() };
+        apply(&mut pod, &process, "secret");
+        let variables = pod.containers[0].env.iter().flatten();
+        let references = variables.map(|it| it.value_from.clone().unwrap().secret_key_ref.unwrap());
+        let read = Vec::from_iter(references.map(|it| (it.key, it.optional)));
+        assert_eq!(read, [("variable-0".to_owned(), Some(true)), ("variable-1".to_owned(), None)]);
+        let stored = |value: Option<&str>| {
+            let entries = secret_entries(&process);
+            Vec::from_iter(entries.iter().map(|entry| entry.stored_key(&|_| value.map(str::to_owned))))
+        };
+        assert_eq!(stored(None), ["variable-0-unset", "variable-1"]);
+        assert_eq!(stored(Some("")), ["variable-0", "variable-1"]);
     }
 }

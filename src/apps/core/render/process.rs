@@ -65,7 +65,7 @@ pub(super) fn pod_of(release: &Release, name: &str, process: &Process, is_run: b
         ("SHPYRD_RELEASE", Some(number.clone())),
     ];
     let set = platform.into_iter().filter_map(|(name, value)| Some(parts::variable(name, value?)));
-    let (has_own_image, pull_secret) = (process.image.is_some(), spec.pull_secret_of(name));
+    let (has_own_image, pull_secret) = (process.has_own_image(), spec.pull_secret_of(name));
     let run = pod::Process {
         name: name.to_owned(),
         command: process.command.clone(),
@@ -136,7 +136,7 @@ fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
     let every = |period: i32, failures: i32| {
         Some(Probe { period_seconds: Some(period.max(1)), failure_threshold: Some(failures.max(1)), ..probe.clone() })
     };
-    let least = if process.image.is_some() { LEAST_UNHEALTHY_SECONDS } else { 0 };
+    let least = if process.has_own_image() { LEAST_UNHEALTHY_SECONDS } else { 0 };
     container.startup_probe = every(1, grace.max(least));
     container.readiness_probe = every(interval, 3);
     container.liveness_probe = every(interval, (2 + (least - 1) / interval.max(1)).max(6));
@@ -183,9 +183,9 @@ pub(crate) fn deployment(metadata: ObjectMeta, release: &Release, name: &str, re
             container.lifecycle = (delay > 0).then(|| Lifecycle { pre_stop: Some(sleep), ..Lifecycle::default() });
             let port = |container_port| ContainerPort { name: Some(PORT.into()), container_port, ..Default::default() };
             container.ports = process.port.map(|number| vec![port(number)]);
-            let start = match process.image {
-                Some(_) => OWN_START_SECONDS,
-                None => seconds(limits.deadline.as_ref(), 0).max(START_SECONDS),
+            let start = match process.has_own_image() {
+                true => OWN_START_SECONDS,
+                false => seconds(limits.deadline.as_ref(), 0).max(START_SECONDS),
             };
             let is_checked = probe(container, &process, start);
             let watch = seconds(limits.watch.as_ref(), if is_checked { 0 } else { UNCHECKED_SECONDS });

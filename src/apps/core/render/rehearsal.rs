@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::awaited;
 pub use super::own_settings::expand_settings;
+use super::own_settings::secret_entries;
 use super::process::{self, Pace};
 use crate::api::{App, Process, Release, ReleaseSpec};
 use crate::config::Config;
@@ -19,9 +20,10 @@ pub fn policy(app: &str) -> String {
 }
 
 /// The process types of a stack that a rehearsal does not start. They need other processes, of which a
-/// rehearsal has no copies.
+/// rehearsal has no copies. A built image that gets no variable of the app cannot reach its databases.
 pub fn left_out(release: &ReleaseSpec) -> Vec<&str> {
-    let needs_stack = |one: &Process| one.image.is_some() || one.once || !one.after.is_empty();
+    let is_apart = |one: &Process| one.build.is_some() && !secret_entries(one).iter().any(|entry| entry.is_template);
+    let needs_stack = |one: &Process| one.image.is_some() || is_apart(one) || one.once || !one.after.is_empty();
     let all = release.processes.iter().filter(|(name, one)| *name != RELEASE && one.schedule.is_none());
     all.filter(|(_, one)| needs_stack(one)).map(|(name, _)| name.as_str()).collect()
 }

@@ -141,14 +141,14 @@ pub(super) fn mount(
 }
 
 fn is_filled(process: &Process, mount: &Mount) -> bool {
-    mount.fill.unwrap_or(process.image.is_some())
+    mount.fill.unwrap_or(process.has_own_image())
 }
 
 /// The root user as whom the volumes of a process are prepared, if the release has one that an administrator has
 /// allowed. A process that has nothing to do with filled volumes or other images keeps its `fsGroup` instead.
 fn preparing_root<'a>(release: &'a ReleaseSpec, name: &str) -> Option<&'a RunAs> {
     let is_like_docker =
-        |process: &Process| process.image.is_some() || process.volumes.iter().any(|mount| mount.fill == Some(true));
+        |process: &Process| process.has_own_image() || process.volumes.iter().any(|mount| mount.fill == Some(true));
     let mut group =
         sharers(&release.processes, name, |_| true).into_iter().filter_map(|one| release.processes.get(one));
     if !group.any(is_like_docker) {

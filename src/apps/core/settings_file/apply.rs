@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kube_core::ResourceExt as _;
 
-use super::{has_only_process_images, protections};
+use super::protections;
 use crate::api::annotation::ADDED_DOMAINS;
 use crate::api::{Access, App, AppSpec, Exposure, Process};
 use crate::sites;
@@ -21,7 +21,7 @@ pub fn apply(settings: &AppSpec, app: &mut App) {
     if let Some(access) = spec.access {
         assign_access(app, access);
     }
-    keep_scaling(app, &mut spec.processes, !has_only_process_images(settings));
+    keep_scaling(app, &mut spec.processes, !settings.has_only_own_images());
     sites::keep_access(&app.spec, &mut spec.processes);
 
     // Every field is named, so that a new key does not compile until it is taken from one side. Sections are moved
@@ -61,7 +61,7 @@ fn keep_scaling(app: &App, processes: &mut BTreeMap<String, Process>, has_app_im
     for (name, old) in &app.spec.processes {
         // A type that only an earlier file defined, or misspelt, goes with that file.
         let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));
-        let is_of_app_image = has_app_image && old.image.is_none() && old.command.is_empty();
+        let is_of_app_image = has_app_image && !old.has_own_image() && old.command.is_empty();
         if runs && is_of_app_image && (old.replicas.is_some() || old.size.is_some()) {
             processes.entry(name.clone()).or_default();
         }

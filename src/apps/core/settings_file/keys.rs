@@ -37,14 +37,9 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
         ));
     }
     for parents in [&["env"][..], &["build", "env"]] {
-        let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) else { continue };
-        if env.as_array().is_some_and(|entries| entries.iter().any(Value::is_string)) {
-            return Err(reader.fault(parents, "expected lines such as `NAME: value`, not a list of NAME=value"));
+        if let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) {
+            reader.list_variables(parents, env)?;
         }
-        for (name, value) in env.as_object_mut().into_iter().flatten() {
-            reader.as_written(&[parents, &[name]].concat(), value)?;
-        }
-        list_variables(env);
     }
     let unread = stack::translate(&reader, &mut raw)?;
     let mut path = Vec::new();
@@ -70,12 +65,6 @@ pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
     settings.switched_off = protections::switched_off(&raw);
     shpyrd::rename_types(&mut reader, &mut settings)?;
     Ok(File { place: place.into(), name, create, sub_path, context, warnings: reader.warnings, settings, unread })
-}
-
-/// `{A: a}` → `[{name: A, value: a}]`.
-fn list_variables(env: &mut Value) {
-    let Some(map) = env.as_object() else { return };
-    *env = map.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
 }
 
 /// The keys of the CRD, so that the two cannot drift apart, and those that only the file has.

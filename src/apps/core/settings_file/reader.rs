@@ -3,7 +3,7 @@
 use crate::validate;
 use bko_base::document::{self, Document};
 use bko_base::fault::Fault;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A file that is being read.
 pub(super) struct Reader<'a> {
@@ -33,6 +33,19 @@ impl Reader<'_> {
             }
             *value = text.into();
         }
+        Ok(())
+    }
+
+    /// `{A: a}` → `[{name: A, value: a}]`.
+    pub(super) fn list_variables(&self, path: &[&str], env: &mut Value) -> Result<(), Fault> {
+        if env.as_array().is_some_and(|entries| entries.iter().any(Value::is_string)) {
+            return Err(self.fault(path, "expected lines such as `NAME: value`, not a list of NAME=value"));
+        }
+        let Some(map) = env.as_object_mut() else { return Ok(()) };
+        for (name, value) in map.iter_mut() {
+            self.as_written(&[path, &[name]].concat(), value)?;
+        }
+        *env = map.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
         Ok(())
     }
 

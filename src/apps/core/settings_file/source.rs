@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{File, has_only_process_images};
 use crate::api::annotation::{DEPLOYED_AT, SETTINGS_FROM_SOURCE};
-use crate::api::{App, AppSpec, BuildSettings, Source};
+use crate::api::{App, AppSpec, BuildSettings, ProcessBuilds, Source};
 
 /// Of the settings as JSON, in bytes. They travel in the log of the Job.
 pub const LARGEST: usize = 48 << 10;
@@ -131,14 +131,15 @@ impl SourceFile {
         Ok(Self { place, folder: folder.into(), sub_path, app_path, settings })
     }
 
-    /// Whether a build of this source with these settings makes the image that the file asks for. A file in which
-    /// every process type has its own image asks for none.
-    pub fn is_built_by(&self, source: &Source, settings: &BuildSettings) -> bool {
+    /// Whether a build of this source with these settings makes the images that the file asks for. A file in which
+    /// every process type names its own image asks for none.
+    pub fn is_built_by(&self, source: &Source, settings: &BuildSettings, processes: &ProcessBuilds) -> bool {
         let own = &self.settings.build;
         // A Build has an architecture also where its App names none.
         let arch = if own.arch.is_empty() { &settings.arch } else { &own.arch };
         !has_only_process_images(&self.settings)
             && (&self.sub_path, &self.app_path) == (&source.sub_path, &source.app_path)
+            && *processes == ProcessBuilds::of(&self.settings)
             && *settings == BuildSettings { arch: arch.clone(), ..own.clone() }
     }
 }
@@ -180,9 +181,11 @@ mod tests {
     #[test]
     fn only_paths_and_build_settings_need_another_build() {
         let settings = BuildSettings { arch: vec!["amd64".into()], ..BuildSettings::default() };
-        let is_built = |text| read("", text).unwrap().is_built_by(&Source::default(), &settings);
+        let is_built =
+            |text| read("", text).unwrap().is_built_by(&Source::default(), &settings, &ProcessBuilds::default());
         let texts =
             ["env: {A: b}", "build: {arch: [amd64]}", "build: {arch: [arm64]}", "build: {target: a}", "subPath: a"];
         assert_eq!(texts.map(is_built), [true, true, false, false, false]);
+        assert!(!is_built("processes: {web: {}, api: {build: api}}"));
     }
 }

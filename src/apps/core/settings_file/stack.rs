@@ -5,7 +5,7 @@ use std::io;
 
 use bko_base::fault::Fault;
 use bko_base::printable;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::File;
 use super::reader::Reader;
@@ -40,6 +40,9 @@ pub(super) fn translate(reader: &Reader<'_>, raw: &mut Value) -> Result<Vec<Unre
         if let Some(env) = process.get_mut("env") {
             variables(reader, name, env)?;
         }
+        if let Some(build) = process.get_mut("build") {
+            own_build(reader, name, build)?;
+        }
         if let Some(user) = process.get_mut("user") {
             reader.as_written(&["processes", name, "user"], user)?;
         }
@@ -48,6 +51,14 @@ pub(super) fn translate(reader: &Reader<'_>, raw: &mut Value) -> Result<Vec<Unre
         }
     }
     Ok(unread)
+}
+
+/// As in Compose files, a plain text is the context.
+fn own_build(reader: &Reader<'_>, process: &str, build: &mut Value) -> Result<(), Fault> {
+    if build.is_string() {
+        *build = json!({"context": build.take()});
+    }
+    build.get_mut("env").map_or(Ok(()), |env| reader.list_variables(&["processes", process, "build", "env"], env))
 }
 
 fn variables(reader: &Reader<'_>, process: &str, env: &mut Value) -> Result<(), Fault> {

@@ -10,9 +10,11 @@ use crate::config::{Config, RoutingMode};
 use crate::public_ports::Port;
 use crate::sites;
 
-const MAX_SITES: usize = 20;
+/// The sites of all processes of an app.
+pub const MAX_SITES: usize = 20;
 const MAX_SITE_DOMAINS: usize = 20;
-const MAX_PORTS: usize = 100;
+/// The public ports of all processes of an app.
+pub const MAX_PORTS: usize = 100;
 
 pub(super) fn check(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     spec.processes.iter().try_for_each(|(name, process)| check_process(name, process))?;

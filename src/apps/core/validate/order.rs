@@ -21,7 +21,7 @@ const LONGEST_SUB_PATH: usize = 1024;
 
 /// Whether these processes are services that find each other by name.
 pub(crate) fn is_stack(processes: &Processes) -> bool {
-    processes.values().any(|one| one.image.is_some() || !one.host_names.is_empty() || !one.after.is_empty() || one.once)
+    processes.values().any(|one| one.has_own_image() || !one.host_names.is_empty() || !one.after.is_empty() || one.once)
 }
 
 /// The names by which a process of a stack is reached.
@@ -57,9 +57,14 @@ pub(crate) fn stages(processes: &Processes) -> BTreeMap<&str, u32> {
     stages
 }
 
-/// Whether a process and all that it needs have their own images, and so depend on no migration of the app's code.
+/// Whether a process and all that it needs depend on no migration. A built image is the team's code, and may, unless
+/// the release command itself waits for it.
 fn can_start_early(processes: &Processes, name: &str) -> bool {
-    let has_image = |name: &str| name != RELEASE && processes.get(name).is_some_and(|one| one.image.is_some());
+    let of_command = needed(processes, RELEASE);
+    let has_image = |name: &str| {
+        let is_early = |one: &Process| one.image.is_some() || (one.build.is_some() && of_command.contains(name));
+        name != RELEASE && processes.get(name).is_some_and(is_early)
+    };
     has_image(name) && needed(processes, name).into_iter().all(has_image)
 }
 
@@ -227,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_release_needs_known_processes_and_one_owner_for_each_name() {
-        let bindings = [Binding { kind: "Postgres".into(), name: "db".into(), prefix: None }];
+        let bindings = [Binding { kind: "Postgres".into(), name: "db".into(), prefix: None, version: None }];
         let checked = |raw: Value| check_release("shop", &processes(&raw), &bindings);
         for (raw, want) in [
             (json!({"a": {"after": ["b"]}}), "there is no process type b"),

@@ -1,6 +1,7 @@
-//! The defaults of a process that has its own image. Its command is never rewritten, as in Docker.
+//! The defaults of a process that has its own image. As in Docker, its command is not rewritten, unless
+//! buildpacks have built that image for it.
 
-use super::{RELEASE, WEB, defaults};
+use super::{RELEASE, WEB, defaults, types};
 use crate::api::{HealthCheck, Image, ImageConfig, Process, Resources};
 use crate::config::{Config, named_size};
 use crate::quantity::{Amounts, seconds};
@@ -16,7 +17,7 @@ const LIMITS: Amounts = Amounts { cpu: 2000, memory: (2 << 30) * 1000 };
 /// Gives such a process the default resources, unless it names a size or resources.
 pub(super) fn with_default_resources(process: Process, config: &Config) -> Process {
     let is_sized = process.resources.is_some() || named_size(process.size.as_ref(), config).is_some();
-    if process.image.is_none() || is_sized {
+    if !process.has_own_image() || is_sized {
         return process;
     }
     Process { resources: Some(Resources::of(REQUESTS, LIMITS)), ..process }
@@ -27,8 +28,16 @@ pub(crate) fn with_image_defaults(name: &str, given: &Process, image: &Image) ->
     let config = image.config.clone().unwrap_or_default();
     let port = given.port.or_else(|| (name == WEB).then(|| defaults::port(&config, &[], None).unwrap_or(WEB_PORT)));
     let ends = given.once || given.schedule.is_some() || name == RELEASE;
-    let health_check = if ends { None } else { health_check(&config, given, port.is_some()) };
-    Process { port, health_check, replicas: None, autoscale: None, sleep: None, ..given.clone() }
+    let mut process = Process { port, replicas: None, autoscale: None, sleep: None, ..given.clone() };
+    if given.build.is_some() && (config.buildpacks || crate::image::is_static_site(image)) {
+        // The author of such an image has not chosen its port, and its server reads this variable.
+        process.env.extend(port.filter(|_| !given.env.contains_key("PORT")).map(|it| ("PORT".into(), it.to_string())));
+    }
+    if given.build.is_some() && config.buildpacks {
+        process = types::launched(name, process, image);
+    }
+    let health_check = if ends { None } else { health_check(&config, &process, port.is_some()) };
+    Process { health_check, ..process }
 }
 
 fn health_check(config: &ImageConfig, given: &Process, has_port: bool) -> Option<HealthCheck> {

@@ -13,9 +13,11 @@ use crate::{quantity, template};
 pub(crate) const LARGEST_FILE: usize = 256 << 10;
 /// The variables and files of all processes, in bytes. The App and each Release hold them, and a deploy's request may
 /// have 1 MiB.
-const LARGEST_TOTAL: usize = 512 << 10;
-const MOST_VARIABLES: usize = 1000;
-const MOST_FILES: usize = 100;
+pub const LARGEST_TOTAL: usize = 512 << 10;
+/// The variables of one process.
+pub const MOST_VARIABLES: usize = 1000;
+/// The mounted files of one process.
+pub const MOST_FILES: usize = 100;
 const MOST_TEMPORARY_FOLDERS: usize = 32;
 const LONGEST_IMAGE: usize = 512;
 const LONGEST_PATH: usize = 1024;
@@ -107,7 +109,7 @@ fn check_env(process: &Process) -> Result<(), String> {
         return Err(format!("expected at most {MOST_VARIABLES} variables"));
     }
     for (name, text) in &process.env {
-        let is_free = process.image.is_some() && FREE_WITH_OWN_IMAGE.contains(&name.as_str());
+        let is_free = process.has_own_image() && FREE_WITH_OWN_IMAGE.contains(&name.as_str());
         // Servers written in Java read names with hyphens, such as `management.metrics.export-enabled`.
         let is_hyphenated = name.contains('-') && variable(&name.replace('-', "_")).is_ok();
         if !is_free && !is_hyphenated {

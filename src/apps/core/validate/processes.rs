@@ -17,6 +17,7 @@ pub(super) fn check(name: &str, process: &Process, config: &Config) -> Result<()
     process_type(name).or_else(|fault| invalid(format!("processes: {fault}")))?;
     resources(name, process, config, false)?;
     super::own_settings::check(process).or_else(|fault| invalid(format!("processes.{name}.{fault}")))?;
+    super::builds::check_process(name, process)?;
     let health = process.health_check.clone().unwrap_or_default();
     super::health_host::check(&health)
         .or_else(|fault| invalid(format!("processes.{name}: healthCheck.host {fault}")))?;

@@ -48,6 +48,17 @@ pub fn resolve(settings: &Settings, image: &Image, config: &Config) -> Result<Se
     Past { image_defaults: true, has_own_web: false, web_port: None }.resolve(settings, image, config)
 }
 
+/// A process whose own image buildpacks have built, with a command that finds their layers. Without a command it runs
+/// the image's type of its name, or else the image's `web`.
+pub(super) fn launched(name: &str, mut process: Process, image: &Image) -> Process {
+    let past = Past { image_defaults: true, has_own_web: false, web_port: None };
+    if !has_own(&process) {
+        let named = image.processes.get(name).or(image.processes.get(WEB)).cloned();
+        process.command = named.or_else(|| past.implied_web(image)).unwrap_or_default();
+    }
+    past.completed(name, process, image)
+}
+
 impl Past {
     /// The command of a `web` that the image has, though it names none, and whatever else the App has.
     pub(crate) fn implied_web(self, image: &Image) -> Option<Vec<String>> {
@@ -110,7 +121,7 @@ impl Past {
     /// As [`resolve`], for any release.
     pub(crate) fn resolve(self, settings: &Settings, image: &Image, config: &Config) -> Result<Settings, Problem> {
         let (with_image, settings): (Settings, Settings) =
-            settings.clone().into_iter().partition(|(_, process)| process.image.is_some());
+            settings.clone().into_iter().partition(|(_, process)| process.has_own_image());
         let (mut commands, mut all) = (self.commands(&settings, image, !with_image.is_empty())?, BTreeMap::new());
         commands.retain(|name, _| !with_image.contains_key(name));
         let said = image.config.as_ref().filter(|_| self.image_defaults);
@@ -130,7 +141,9 @@ impl Past {
             all.insert(name, process);
         }
         let Some(port) = all.get(WEB).and_then(|web| web.port) else { return Ok(all) };
-        if let Some((name, _)) = all.iter().find(|(name, process)| *name != WEB && process.port == Some(port)) {
+        let is_unreached = |process: &Process| process.paths.is_empty() && process.sites.is_empty();
+        let mut others = all.iter().filter(|(name, process)| *name != WEB && is_unreached(process));
+        if let Some((name, _)) = others.find(|(_, process)| process.port == Some(port)) {
             let why = format!("{port} is the port of web, and only web receives requests; choose another port");
             return Err(Problem::new("TwoWebPorts", format!("processes.{name}.port: {why}")));
         }

@@ -6,13 +6,14 @@ use super::{Problem, invalid, short_label};
 use crate::api::AppSpec;
 use crate::quantity;
 
-const MOST: usize = 32;
+/// The volumes that an app may declare.
+pub const MOST_VOLUMES: usize = 32;
 /// 1Mi in thousandths of a byte.
 const SMALLEST: i128 = 1000 << 20;
 
 pub(crate) fn check(spec: &AppSpec) -> Result<(), Problem> {
-    if spec.volumes.len() > MOST {
-        return invalid(format!("volumes: expected at most {MOST}"));
+    if spec.volumes.len() > MOST_VOLUMES {
+        return invalid(format!("volumes: expected at most {MOST_VOLUMES}"));
     }
     for (name, volume) in &spec.volumes {
         short_label(name, 59, "a volume").or_else(|fault| invalid(format!("volumes: {fault}")))?;

@@ -13,7 +13,7 @@ use crate::ops::context::{Context, Failure, Outcome, Reason, because, usage};
 impl Change {
     /// Gives the app the variables of an add-on that exists. Under another prefix, it may have them twice.
     pub async fn attach(ctx: &Context, kind: AddonKind, name: &str, prefix: Option<String>) -> Outcome<Self> {
-        let new = Binding { kind: kind.to_string(), name: name.into(), prefix };
+        let new = Binding { kind: kind.to_string(), name: name.into(), prefix, version: None };
         bindings::check(std::slice::from_ref(&new)).map_err(usage)?;
         addons::get(ctx, kind, name).await?;
         let (variables, app) = (new.variables(), ctx.app().await?);

@@ -76,7 +76,12 @@ mod tests {
     fn release(number: u32, image: &str, database: &str, phase: &str) -> Release {
         let mut release = Release::default();
         (release.spec.number, release.spec.image.reference) = (number, image.into());
-        release.spec.bindings.push(Binding { kind: "Postgres".into(), name: database.into(), prefix: None });
+        release.spec.bindings.push(Binding {
+            kind: "Postgres".into(),
+            name: database.into(),
+            prefix: None,
+            version: None,
+        });
         Release { status: bko_base::json::from_value(&json!({"phase": phase})).unwrap(), ..release }
     }
 

@@ -31,7 +31,7 @@ impl Run for InstallArgs {
 }
 
 /// Fetch a source, build it in the farm and push the image, as the Job of a Build
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct BuildArgs {
     /// What to build, as JSON
     #[arg(long, env = job::ORDER, value_name = "JSON", hide_env_values = true)]
@@ -39,7 +39,7 @@ pub struct BuildArgs {
     pub(crate) order: String,
     /// Wait for the order at this path of the source store
     #[arg(long, hide = true)]
-    standby: Option<String>,
+    pub(crate) standby: Option<String>,
     /// Folder to work in
     #[arg(long, hide = true, default_value = job::WORK)]
     pub(crate) work_dir: PathBuf,

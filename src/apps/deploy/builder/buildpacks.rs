@@ -84,7 +84,8 @@ pub(crate) async fn prepare(
             failure("NothingToBuild", format!("not every buildpack in {place} recognises the source; {cure}"))
         }
         None => {
-            let cause = "no buildpack recognises the source; commit a Dockerfile, or set another build.builder";
+            let cause = "no buildpack recognises the source; commit a Dockerfile, set another build.builder, or for a \
+                         static site set build.strategy to static";
             failure("NothingToBuild", cause)
         }
     })?;
@@ -197,9 +198,10 @@ ENTRYPOINT [\"{entrypoint}\"]
 }
 
 /// Only the launcher puts the layers into the search path.
-fn launch_procfile(report: &mut Report) -> Result<(), BuildFailure> {
+pub(crate) fn launch_procfile(report: &mut Report) -> Result<(), BuildFailure> {
     if report.procfile.is_empty() {
-        let cause = "the buildpacks declare no process type; commit a Procfile, such as web: ./server";
+        let cause = "the buildpacks declare no process type; commit a Procfile, such as web: ./server, or for a \
+                     static site set build.strategy to static";
         return Err(failure("BuildFailed", cause));
     }
     for command in report.procfile.values_mut() {
@@ -218,7 +220,7 @@ fn is_undetected(progress: &Progress) -> bool {
     progress.culprit().is_some_and(|step| step.name.ends_with(DETECTOR) && step.error.ends_with("exit code: 20"))
 }
 
-fn is_image(name: &str) -> bool {
+pub(crate) fn is_image(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c))
 }

@@ -4,8 +4,10 @@ use std::path::PathBuf;
 
 use bko_apps_core::api::{BuildFailure, Strategy};
 use bko_apps_core::job::Order;
+use bko_apps_core::static_site::{self, Site};
 
 use crate::report::failure;
+use crate::static_site::with_files;
 use crate::tree::Tree;
 
 /// What `railpack prepare` writes.
@@ -16,6 +18,7 @@ pub(crate) enum Choice {
     Dockerfile(PathBuf),
     Frontend { image: String, file: PathBuf },
     Buildpacks { builder: String },
+    Static(Site),
 }
 
 impl Choice {
@@ -24,6 +27,7 @@ impl Choice {
             Self::Dockerfile(_) => Strategy::Dockerfile,
             Self::Frontend { .. } => Strategy::Frontend,
             Self::Buildpacks { .. } => Strategy::Buildpacks,
+            Self::Static(_) => Strategy::Static,
         }
     }
 }
@@ -43,16 +47,24 @@ pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure>
         Some(builder) => Ok(Choice::Buildpacks { builder: builder.clone() }),
         None => Err(failure("NothingToBuild", otherwise)),
     };
+    let site = || {
+        let site = with_files(tree, |files| static_site::plan(settings, files));
+        site.map(Choice::Static).map_err(|fault| failure("InvalidSpec", fault))
+    };
+    let may_be_site = !order.prefers_buildpacks && !order.static_images.nginx.is_empty();
     match settings.strategy.unwrap_or_default() {
         Strategy::Dockerfile => file("Dockerfile").map(Choice::Dockerfile),
         Strategy::Frontend => frontend(file(if has(PLAN)? { PLAN } else { "Dockerfile" })?),
         Strategy::Buildpacks => buildpacks("buildpacks need a builder; set build.builder to its image"),
+        Strategy::Static => site(),
+        Strategy::Auto if static_site::is_chosen(settings) => site(),
         Strategy::Auto if named.is_some_and(|name| name.ends_with(PLAN)) => frontend(file(PLAN)?),
         Strategy::Auto if named.is_some() || has("Dockerfile")? => file("Dockerfile").map(Choice::Dockerfile),
         Strategy::Auto if settings.builder.is_some() && has(PLAN)? => frontend(file(PLAN)?),
+        Strategy::Auto if may_be_site && with_files(tree, |files| static_site::is_detected(settings, files)) => site(),
         Strategy::Auto => buildpacks(
-            "the source has no Dockerfile; commit one, or set build.builder to a frontend or to a builder of \
-             buildpacks, such as heroku/builder:24",
+            "the source has no Dockerfile; commit one, set build.builder to a frontend or to a builder of buildpacks, \
+             such as heroku/builder:24, or for a static site set build.strategy to static",
         ),
     }
 }
@@ -96,6 +108,17 @@ mod tests {
     }
 
     #[test]
+    fn an_app_that_buildpacks_have_built_keeps_them_until_it_asks_for_a_static_site() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::File::create(root.path().join("index.html")).unwrap();
+        for (strategy, want) in [(None, Strategy::Buildpacks), (Some(Strategy::Static), Strategy::Static)] {
+            let mut order = Order { prefers_buildpacks: true, default_builder: Some("b".into()), ..Order::default() };
+            order.settings.strategy = strategy;
+            assert_eq!(choose(&order, &Tree::open(root.path(), "").unwrap()).unwrap().strategy(), want);
+        }
+    }
+
+    #[test]
     fn the_first_that_applies_is_chosen() {
         let pinned = format!("front@sha256:{}", "0".repeat(64));
         for (files, settings, default, want) in [
@@ -104,6 +127,12 @@ mod tests {
             (&[PLAN], json!({"builder": "front:1"}), None, Err("InvalidSpec")),
             (&[PLAN], json!({}), Some("b"), Ok(Strategy::Buildpacks)),
             (&[PLAN], json!({}), None, Err("NothingToBuild")),
+            (&["index.html"], json!({}), None, Ok(Strategy::Static)),
+            (&["index.html"], json!({}), Some("b"), Ok(Strategy::Static)),
+            (&["index.html", "Dockerfile"], json!({}), Some("b"), Ok(Strategy::Dockerfile)),
+            (&["index.html", "contact.php"], json!({}), Some("b"), Ok(Strategy::Buildpacks)),
+            (&["Dockerfile", "Procfile"], json!({"static": {}}), Some("b"), Ok(Strategy::Static)),
+            (&[], json!({"strategy": "static", "static": {"folder": ".."}}), None, Err("InvalidSpec")),
             (&[], json!({"builder": "b"}), None, Ok(Strategy::Buildpacks)),
             (&["Dockerfile"], json!({"dockerfile": "Typo"}), Some("b"), Err("NothingToBuild")),
             (&[], json!({"strategy": "dockerfile"}), Some("b"), Err("NothingToBuild")),

@@ -141,6 +141,7 @@ impl<'a> Farm<'a> {
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<PathBuf, BuildFailure> {
         let path = self.path(name);
         let written = crate::tree::make_folders(&path.with_file_name("")).and_then(|()| std::fs::write(&path, text));
+        let written = written.and_then(|()| crate::inputs::stamp(&path));
         written.map_err(|error| broken(&format!("write \"{}\"", path.display()), &error))?;
         Ok(path)
     }

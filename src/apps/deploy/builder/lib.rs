@@ -10,7 +10,9 @@
 //! | `packs`, `pushed` | a source that came by `git push`; its files |
 //! | `declared` | how open its `shpyrd.yaml` lets the app be |
 //! | `choose`, `buildpacks` | the strategy; Dockerfiles that run buildpacks |
+//! | `static_site` | the Dockerfile that builds a static site, and the nginx that serves it |
 //! | `recipe`, `index`, `registry` | the image of one architecture; that of several; the Job's own requests for them |
+//! | `images`, `inputs` | the images of processes, side by side; whether an earlier build has made one of them |
 //! | `push`, `user` | the build that pushes; a user for an image that names none |
 //! | `standby` | the wait for an order, in a pod that was started ahead of its build |
 //! | `farm`, `progress`, `verdict` | one build as a child; its output; why it failed |
@@ -27,7 +29,9 @@ mod download;
 mod farm;
 mod fill;
 mod git;
+mod images;
 mod index;
+mod inputs;
 mod lfs;
 mod log;
 mod packs;
@@ -40,6 +44,7 @@ mod report;
 mod run;
 mod source_file;
 mod standby;
+mod static_site;
 mod tree;
 mod unpack;
 mod user;

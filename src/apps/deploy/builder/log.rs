@@ -16,6 +16,8 @@ const LONGEST_LINE: usize = 15_000;
 /// Prints lines, each with the prefix of the phase.
 pub(crate) struct Log {
     pub(crate) phase: BuildPhase,
+    /// Names the image that the lines are about, if the build has several.
+    mark: String,
     masker: Masker,
     /// By the `#N` of a step. Steps print at the same time, and a secret may span several lines of one.
     steps: Mutex<BTreeMap<String, Before>>,
@@ -23,7 +25,12 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn new() -> Self {
-        Self { phase: BuildPhase::Fetching, masker: Masker::new([]), steps: Mutex::default() }
+        Self { phase: BuildPhase::Fetching, mark: String::new(), masker: Masker::new([]), steps: Mutex::default() }
+    }
+
+    /// The log of one of several images.
+    pub(crate) fn of_image(name: &str) -> Self {
+        Self { mark: job::image_mark(name), ..Self::new() }
     }
 
     /// From now on no part of this value is shown.
@@ -76,7 +83,9 @@ impl Log {
             }
             _ => self.clean(text),
         };
-        clean.lines().flat_map(pieces).flat_map(|line| [job::prefix(self.phase), line, "\n"]).collect()
+        // While one image is pushed, others are still being built.
+        let prefix = job::prefix(if self.mark.is_empty() { self.phase } else { BuildPhase::Building });
+        clean.lines().flat_map(pieces).flat_map(|line| [prefix, self.mark.as_str(), line, "\n"]).collect()
     }
 }
 

@@ -64,6 +64,13 @@ pub(crate) async fn image(farm: &mut Farm<'_>, name: &str) -> Result<(Descriptor
     patiently(farm, "read the image that was pushed", || fetch(&client, name)).await
 }
 
+/// Whether the registry confirms at once that the project has the image with this digest.
+pub(crate) async fn has(farm: &mut Farm<'_>, digest: &str) -> Result<bool, BuildFailure> {
+    let (client, name) = (client(farm)?, pinned(farm, digest));
+    let answer = farm.unless_stopped(tokio::time::timeout(TIMEOUT, fetch(&client, &name))).await?;
+    Ok(matches!(answer, Ok(Ok(_))))
+}
+
 /// Writes an index under the tag of the build, and returns its digest.
 pub(crate) async fn put(farm: &mut Farm<'_>, index: &Manifest) -> Result<String, BuildFailure> {
     let (client, name) = (client(farm)?, farm.order.image.clone());

@@ -1,7 +1,6 @@
 //! A build from its order to its report: fetch, choose, build, push. IO: all of the Job's.
 #![expect(clippy::disallowed_methods, reason = "writes the report")]
 
-use std::ffi::OsString;
 use std::io::BufReader;
 use std::path::Path;
 
@@ -9,17 +8,16 @@ use anyhow::Context as _;
 use bko_apps_core::api::{Blob, BuildFailure, BuildPhase, Commit};
 use bko_apps_core::job::IMAGE_PUSHED;
 use bko_apps_core::job::{FileUse, Order, Report};
-use bko_apps_core::validate;
+use bko_apps_core::static_site::runs_commands;
 use bko_engine::cli::exit::{Code, Failure};
 
-use crate::choose::{Choice, choose};
 use crate::download::{Download, Missed};
-use crate::farm::{Farm, Outage, option, read};
+use crate::farm::{Farm, Outage, read};
 use crate::log::Log;
 use crate::recipe::Recipe;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, declared, git, index, lfs, pushed, source_file, unpack};
+use crate::{BuildArgs, declared, git, images, lfs, pushed, source_file, unpack};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -32,51 +30,52 @@ pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
         log.say(&format!("{reason}{step}{line}: {}", cause.lines().next().unwrap_or_default()));
     }
     let failed = report.failure.is_some();
-    let file = report.file.take().filter(|_| !failed);
+    let (file, images) = (report.file.take().filter(|_| !failed), std::mem::take(&mut report.images));
     let message = report::message(Report { has_file: file.is_some(), ..report }, |text| log.clean(text));
     std::fs::write(&args.report_file, &message)
         .with_context(|| format!("cannot write the report to \"{}\"", args.report_file.display()))?;
     if failed {
         return Err(Failure::silent(Code::Failed));
     }
-    Log::report(&report::json(&Report { file, ..serde_json::from_str(&message)? }));
+    Log::report(&report::json(&Report { file, images, ..serde_json::from_str(&message)? }));
     Ok(())
 }
 
 async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(), BuildFailure> {
     let order: Order = serde_json::from_str(&args.order)
         .map_err(|error| failure("JobFailed", format!("cannot read what to build: {error}")))?;
+    let without_site = Order { prefers_buildpacks: true, ..order.clone() };
     let mut farm = Farm::open(args, &order, log)?;
     let (whole, commit) = fetch(&mut farm).await?;
     report.commit = commit;
     if let Some(folder) = &order.settings_folder {
         report.file = source_file::read(&whole, folder, |line| farm.log.say(line))?;
     }
-    if let Some(file) = report.file.as_ref().filter(|file| !file.is_built_by(&order.source, &order.settings)) {
+    if let Some(file) =
+        report.file.as_ref().filter(|file| !file.is_built_by(&order.source, &order.settings, &order.processes))
+    {
         // Secrets and the time limit are part of the Job, so only a new one can have the file's.
         farm.log.say(&source_file::why_not_built(file, &order.source)?);
         return Ok(());
     }
-    let (secrets, tree) = (secrets(&mut farm)?, open(&farm, whole.root())?);
+    // The App gets the processes of the file only after this build.
+    if report.file.as_ref().is_some_and(|file| runs_commands(&file.settings)) {
+        farm.order = &without_site;
+    }
+    let tree = open(&farm, whole.root())?;
     let file_use = if report.file.is_some() { FileUse::Applied } else { order.file_use };
     report.declared = declared::read(&Order { file_use, ..order.clone() }, &tree, |warning| farm.log.say(warning))?;
-    let choice = choose(&order, &tree)?;
-    report.strategy = Some(choice.strategy());
-    if !order.settings.buildpacks.is_empty() && !matches!(choice, Choice::Buildpacks { .. }) {
-        let cure = "to use them, set build.strategy to buildpacks";
-        farm.log.say(&format!("warning: build.buildpacks has no effect on a Dockerfile or a frontend; {cure}"));
+    if order.processes.images.is_empty() {
+        report.digest = Some(Recipe::new(&mut farm, tree)?.make(&mut farm, report).await?);
+    } else {
+        farm.log.phase = BuildPhase::Building;
+        images::build(&farm, &tree, report).await?;
     }
-    farm.log.phase = BuildPhase::Building;
-    if order.no_cache {
-        farm.no_cache = true;
-        farm.log.say("building without the cache, on freshly pulled base images");
-    }
-    let mut recipe = Recipe { choice, tree, secrets, stores: None };
-    report.digest = Some(match order.settings.arch.len() {
-        0 | 1 => recipe.build(&mut farm, report).await?,
-        _ => index::build(&mut farm, &mut recipe, report).await?,
-    });
-    farm.log.say(&format!("{IMAGE_PUSHED}{}", cache_summary(report, order.no_cache)));
+    farm.log.say(&format!(
+        "{IMAGE_PUSHED}{}{}",
+        cache_summary(report, order.no_cache),
+        images::unchanged(&order, report)
+    ));
     Ok(())
 }
 
@@ -86,24 +85,6 @@ fn cache_summary(report: &Report, no_cache: bool) -> String {
         return "built without the cache".into();
     }
     format!("{} of {} steps came from the cache", report.cached_steps, report.total_steps)
-}
-
-/// The flags that offer the config vars of `build.secrets` as secrets.
-fn secrets(farm: &mut Farm<'_>) -> Result<Vec<OsString>, BuildFailure> {
-    let mut words = Vec::new();
-    for name in farm.order.settings.secrets.iter().collect::<std::collections::BTreeSet<_>>() {
-        validate::build_variable(name)
-            .map_err(|fault| failure("InvalidVariable", format!("build.secrets: {fault}")))?;
-        let path = farm.args.secrets_dir.join(name);
-        if !path.exists() {
-            let cause =
-                format!("build.secrets lists \"{name}\", but that config var is not set; set it with `app config set`");
-            return Err(failure("SecretMissing", cause));
-        }
-        farm.secret(&path)?;
-        words.push(option(&format!("--secret=id={name},src"), path));
-    }
-    Ok(words)
 }
 
 async fn fetch(farm: &mut Farm<'_>) -> Result<(Tree, Option<Commit>), BuildFailure> {

@@ -13,7 +13,7 @@ const MOST_LINKS: usize = 40;
 const LONGEST_TEXT: u64 = 1 << 20;
 
 /// A source, and the folder of it that is built.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Tree {
     root: PathBuf,
     /// Relative to the root, without links.
@@ -39,6 +39,16 @@ impl Tree {
             return Err(invalid(format!("appPath \"{app_path}\" is not a folder in the source; is it committed?")));
         }
         Ok(Self { app: app.to_string_lossy().into_owned(), ..self })
+    }
+
+    /// The same source, of which this folder is built for a process. The way starts from the app's folder.
+    pub(crate) fn of_process(&self, context: &str) -> Result<Self, BuildFailure> {
+        let named = format!("build.context \"{context}\"");
+        let folder = resolve(&self.root, &self.app_folder().join(context)).ok_or_else(|| leaves(&named))?;
+        if !self.root.join(&folder).is_dir() {
+            return Err(invalid(format!("{named} is not a folder in the source; is it committed?")));
+        }
+        Ok(Self { root: self.root.clone(), folder, app: String::new() })
     }
 
     /// The name of a file in the app's own folder.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use bko_api::Reason;
 use bko_api_client::reason;
 use bko_apps_core::api::{Blob, Git, Source};
+use bko_apps_core::settings_file::source::join;
 use bko_apps_core::{foreign_files, settings_file};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::report::complain;
@@ -22,7 +23,7 @@ use crate::cli::session::Cli;
 use crate::deploy::ops::deploy::{Checked, Deploy, Settings};
 use crate::deploy::ops::order::Order;
 use crate::ops::{Outcome, instant, usage};
-use context::Context;
+use context::{Context, Top};
 
 #[derive(Args)]
 pub(crate) struct DeployArgs {
@@ -120,7 +121,10 @@ pub(crate) async fn prepare(
     }
     let context = file.as_ref().filter(|_| builds).map(|file| Context::of(folder, file));
     let context = context.transpose()?.flatten();
-    let top = context.as_ref().map_or(folder, |context| &context.folder);
+    let wider = file.as_ref().filter(|_| builds).map(|file| Top::of(folder, file, context.as_ref()));
+    let wider = wider.transpose()?.flatten();
+    let above = wider.as_ref().map(|top| top.folder.as_path()).or(context.as_ref().map(|it| it.folder.as_path()));
+    let top = above.unwrap_or(folder);
     warn_if_behind(top);
     let uncommitted = (commit.is_some() && file.is_none()).then(|| file_on_disk(folder)).flatten();
     let advise = |failure: Failure| advise_commit(failure, uncommitted);
@@ -134,7 +138,7 @@ pub(crate) async fn prepare(
         crate::projects::cli::lifecycle::create_if_missing(cli, &app).await?;
     }
 
-    let settings_from_source = args.git.is_some() && follows_file(args, file.as_ref(), context.as_ref());
+    let settings_from_source = args.git.is_some() && follows_file(args, file.as_ref(), above.is_some());
     if args.git.is_some() && !is_dry {
         cli.say(match (settings_from_source, &file) {
             (true, None) => "The settings come from the repository's shpyrd.yaml, now and at each new commit",
@@ -147,7 +151,7 @@ pub(crate) async fn prepare(
         may_not_set_access: false,
         image: args.image.clone(),
         switch_to: args.switch_to.clone(),
-        source: builds.then(|| source(args, file.as_ref(), context.as_ref())),
+        source: builds.then(|| source(args, file.as_ref(), context.as_ref(), wider.as_ref())),
         settings: file.map(Settings::from),
         subject: commit.as_ref().map(|commit| commit.subject.clone()),
         author: None,
@@ -159,8 +163,9 @@ pub(crate) async fn prepare(
     if is_of_folder && builds {
         // What would be refused is not packed.
         let checked = app.check(&deploy).await.map_err(advise)?;
-        context.iter().for_each(|context| cli.say(&format!("The source includes all of {}", context.folder.display())));
-        let tree = committed.filter(|_| context.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
+        let extent = if wider.is_some() { "the contexts in" } else { "all of" };
+        above.iter().for_each(|above| cli.say(&format!("The source includes {extent} {}", above.display())));
+        let tree = committed.filter(|_| above.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
         let sha256 = upload(cli, &app, &checked, tree).await?;
         deploy.author = commit.as_ref().map(|commit| commit.author.clone());
         let blob = Some(Blob { sha256, url: None, r#ref: commit.map(|commit| commit.hash) });
@@ -245,13 +250,13 @@ fn settings(cli: &Cli, args: &SourceArgs, committed: Option<&Tree>) -> Outcome<O
 
 /// Whether the repository's file is to count. One on the disk gives way to it only if it is the same file: it lies in
 /// a clone, at the place where a build will look for it.
-fn follows_file(args: &SourceArgs, file: Option<&File>, context: Option<&Context>) -> bool {
-    let is_of_repository = || archive::prefix(&args.folder).is_some_and(|way| way.is_empty() || context.is_some());
+fn follows_file(args: &SourceArgs, file: Option<&File>, begins_above: bool) -> bool {
+    let is_of_repository = || archive::prefix(&args.folder).is_some_and(|way| way.is_empty() || begins_above);
     !args.keep_settings && args.file.is_none() && (file.is_none() || is_of_repository())
 }
 
 /// All but the archive.
-fn source(args: &SourceArgs, file: Option<&File>, context: Option<&Context>) -> Source {
+fn source(args: &SourceArgs, file: Option<&File>, context: Option<&Context>, wider: Option<&Top>) -> Source {
     let git = |url| Git { url, revision: args.revision.clone(), credentials_secret: args.git_secret.clone() };
     let git = args.git.clone().map(git);
     let (sub_path, app_path) = match (context, file) {
@@ -259,7 +264,13 @@ fn source(args: &SourceArgs, file: Option<&File>, context: Option<&Context>) -> 
         (Some(context), _) => (context.prefix.clone().filter(|_| git.is_some()), Some(context.app_path.clone())),
         (None, file) => (file.and_then(|file| file.sub_path.clone()), None),
     };
-    Source { git, blob: None, sub_path, app_path }
+    let way = match (wider, &git) {
+        (Some(top), None) => Some(top.way.clone()),
+        (Some(_), Some(_)) if context.is_none() => archive::prefix(&args.folder),
+        _ => None,
+    };
+    let below = way.and_then(|way| join(&way, sub_path.as_deref().unwrap_or_default()));
+    Source { git, blob: None, sub_path: below.or(sub_path), app_path }
 }
 
 /// Returns the hash of the archive.
@@ -285,6 +296,9 @@ async fn upload(cli: &Cli, app: &Backend, checked: &Checked, mut tree: Tree) -> 
     let count = |files: usize| format!("{files} file{}", if files == 1 { "" } else { "s" });
     cli.say(&match tree.files() {
         kept if kept == all => format!("Packing {}", count(kept)),
+        kept if checked.spec.has_process_builds() => {
+            format!("Packing {}; no build needs the other {}", count(kept), all - kept)
+        }
         kept => format!("Packing {}; .dockerignore excludes {}", count(kept), all - kept),
     });
     let archive = archive::pack(&tree, &|line| cli.say(line))?;

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::file;
 use crate::cli::session::Cli;
+use crate::import::choice::{Databases, RunsAs};
 use crate::import::summary::RootNeed;
 use crate::import::{self, Imported, Note, Request, choice};
 use crate::ops::{Outcome, failed, refused, usage};
@@ -25,9 +26,15 @@ pub(crate) struct InitArgs {
     /// Read this app.json, heroku.yml, fly.toml, render.yaml or Compose file. Give it twice for two that belong together
     #[arg(long, value_name = "FILE")]
     from: Vec<String>,
-    /// Import only this service of a Compose file or a render.yaml, with those of the same image
+    /// Import only this service of a Compose file or a render.yaml, with those of the same image and their databases
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
+    /// Run this database of a Compose file or a template from its own image, instead of as an add-on
+    #[arg(long, value_name = "SERVICE", conflicts_with = "blank")]
+    as_process: Vec<String>,
+    /// Replace this database by an add-on, even if that lacks something. MySQL then becomes MariaDB
+    #[arg(long, value_name = "SERVICE", conflicts_with = "blank")]
+    as_addon: Vec<String>,
     /// Do not import another platform's files
     #[arg(long, conflicts_with_all = ["from", "service"])]
     blank: bool,
@@ -42,10 +49,11 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
     }
     let here = std::env::current_dir()?;
     let folder = here.file_name().unwrap_or_default().to_string_lossy().to_lowercase().replace(['_', '.', ' '], "-");
+    let databases = databases(&args)?;
     let name = args.name.or(cli.app.clone());
     if let Some(template) = &args.template {
         let name = name.unwrap_or(folder);
-        let converted = crate::import::cli::convert(cli, template, &name).await?;
+        let converted = crate::import::cli::convert(cli, template, &name, databases).await?;
         write(&name, &converted.text)?;
         return crate::import::cli::show_written(cli, template, &name, &converted.summary);
     }
@@ -56,6 +64,7 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
     let request = Request {
         from: &from,
         service: args.service.as_deref(),
+        databases,
         name: name.as_deref(),
         default_name: &folder,
         list: Some(&files_below),
@@ -70,6 +79,9 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
             show(cli, &imported)
         }
         None if args.service.is_some() => Err(usage("--service: this folder has no Compose file and no render.yaml")),
+        None if !request.databases.0.is_empty() => {
+            Err(usage("--as-process and --as-addon: this folder has no Compose file"))
+        }
         None => {
             let name = name.unwrap_or(folder);
             write(&name, &file::template(&name))?;
@@ -89,6 +101,15 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
             cli.show(&json, &text)
         }
     }
+}
+
+fn databases(args: &InitArgs) -> Outcome<Databases> {
+    if args.as_process.iter().any(|service| args.as_addon.contains(service)) {
+        return Err(usage("--as-process and --as-addon name the same service"));
+    }
+    let processes = args.as_process.iter().map(|service| (service.clone(), RunsAs::Process));
+    let addons = args.as_addon.iter().map(|service| (service.clone(), RunsAs::Addon));
+    Ok(Databases(processes.chain(addons).collect()))
 }
 
 /// A link that leads nowhere, or a file in a folder that may not be entered, is there and cannot be read.

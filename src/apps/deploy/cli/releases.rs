@@ -205,6 +205,7 @@ mod tests {
             kind: "ObjectBucket".into(),
             name: "a".into(),
             prefix: Some("AWS".into()),
+            version: None,
         });
         let always = variables(&release);
         assert!(!always.is_empty() && !always.contains(&name));

@@ -78,7 +78,7 @@ impl Cause {
 }
 
 fn has_process_image(app: &App) -> bool {
-    app.spec.processes.values().any(|process| process.image.is_some())
+    app.spec.processes.values().any(|process| process.has_own_image())
 }
 
 impl Display for Cause {

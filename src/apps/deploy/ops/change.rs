@@ -175,8 +175,8 @@ pub(crate) fn deployed(app: &mut App) -> Outcome {
 /// An app whose processes have their own images has none for a further process type.
 fn check_images(app: &App) -> Outcome {
     let spec = &app.spec;
-    let has_own_images = spec.processes.values().any(|process| process.image.is_some());
-    let lacking = spec.processes.iter().find(|(_, process)| process.image.is_none());
+    let has_own_images = spec.processes.values().any(|process| process.has_own_image());
+    let lacking = spec.processes.iter().find(|(_, process)| !process.has_own_image());
     match lacking.filter(|_| has_own_images && spec.source.is_none() && spec.image.is_none()) {
         Some((name, _)) => Err(usage(format!("process type \"{name}\" has no image, and the app has none of its own"))
             .hint("add the process type to shpyrd.yaml with an `image`, and deploy")),

@@ -1,6 +1,6 @@
 //! A source or an image, and the app's settings, in one update of the App. Shell.
 
-use bko_apps_core::api::{App, AppSpec, Binding, Commit, Source, annotation};
+use bko_apps_core::api::{App, AppSpec, Binding, Commit, Process, Source, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::settings_file::source::{Following, app_folder};
 use bko_apps_core::{rehearsal_request, settings_file, validate};
@@ -53,7 +53,7 @@ pub struct Settings {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Checked {
-    /// The App's `source` and `build`, as they would be.
+    /// The App's `source` and `build`, and the `image` and `build` of its processes, as they would be.
     pub spec: AppSpec,
     /// The installation's builder, unless the caller may not read it.
     pub builder: Option<String>,
@@ -82,8 +82,12 @@ impl Deploy {
         self.apply(&mut app, config.as_ref())?;
         crate::data::ops::switches::require_consent_on(ctx, &before, self).await?;
         let live = ctx.release(app.status.and_then(|status| status.live_release)).await;
+        let of_image = |(name, Process { image, build, .. }): (String, Process)| {
+            (name, Process { image, build, ..Process::default() })
+        };
+        let processes = app.spec.processes.into_iter().map(of_image).collect();
         Ok(Checked {
-            spec: AppSpec { source: app.spec.source, build: app.spec.build, ..AppSpec::default() },
+            spec: AppSpec { source: app.spec.source, build: app.spec.build, processes, ..AppSpec::default() },
             builder: config.map(|config| config.builder),
             is_of_an_earlier_version: live.ok().flatten().is_some_and(|live| !live.spec.image_defaults),
             accepts_author: true,

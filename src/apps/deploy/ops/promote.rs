@@ -119,7 +119,7 @@ fn has_same_image(old: &ReleaseSpec, new: &ReleaseSpec, process: &str) -> bool {
 
 impl Change {
     /// Releases the image that another app runs. It is refused if that app no longer runs `release`. The project has the
-    /// image in its own repository once this returns.
+    /// built images in its own repository once this returns.
     pub async fn promote(ctx: &Context, from: &str, release: Option<u32>) -> Outcome<Self> {
         let (origin, app, config) = (Origin::read(ctx, from).await?, ctx.app().await?, ctx.config().await.ok());
         version::check(ctx, &app)?;
@@ -128,8 +128,7 @@ impl Change {
                 .hint("nothing was changed; review the changes in that release, and promote again"));
         }
         let app = origin.check(ctx, app, config.as_ref()).await?;
-        let own_image = private_digest(&origin.live.app_image().reference);
-        if let Some(sha256) = own_image.filter(|_| !origin.live.has_only_process_images()) {
+        for sha256 in origin.live.own_images().into_iter().filter_map(|image| private_digest(&image.reference)) {
             let (own, other) = (Sources::of(ctx, &app).await?, Sources::of(&origin.ctx, &origin.app).await?);
             if !own.copy_image(&other, sha256).await? {
                 return Err(refused(format!("the registry no longer has the image of {from} v{}", origin.live.number))
@@ -220,7 +219,7 @@ fn process_changes(old: Option<&ReleaseSpec>, new: &ReleaseSpec, after: &App) ->
         match (ran.get(name), new.processes.get(name)) {
             (Some(was), Some(is)) => {
                 let path = |one: &Process| one.health_check.as_ref()?.path.clone();
-                let has_other_image = is.image.is_some() && old.is_some_and(|old| !has_same_image(old, new, name));
+                let has_other_image = is.has_own_image() && old.is_some_and(|old| !has_same_image(old, new, name));
                 let parts = [
                     ("image", was.image != is.image || has_other_image),
                     ("environment", was.env != is.env),
@@ -235,7 +234,7 @@ fn process_changes(old: Option<&ReleaseSpec>, new: &ReleaseSpec, after: &App) ->
                 all.extend(changed.map(|(part, _)| format!("{name} gets a different {part}")));
             }
             (None, _) => all.push(format!("{name} is added")),
-            (Some(was), None) if was.image.is_some() => {
+            (Some(was), None) if was.has_own_image() => {
                 all.push(format!("{name} is kept with its own image, although {} does not run it", new.app));
             }
             _ if after.spec.processes.contains_key(name) => {

@@ -9,7 +9,7 @@ use crate::ops::context::Context;
 
 /// Warns of the config vars among `names` that no process gets. A release that cannot be read causes no warning.
 pub(crate) async fn warn(ctx: &Context, app: &App, names: &[&str]) {
-    if names.is_empty() || !app.spec.is_imageless() {
+    if names.is_empty() || !app.spec.lacks_app_image() {
         return;
     }
     let Ok(running) = ctx.release(app.status.as_ref().and_then(|status| status.target_release)).await else { return };
@@ -32,10 +32,11 @@ fn warning(spec: &AppSpec, running: Option<&ReleaseSpec>, names: &[&str]) -> Opt
 /// The app's variables that reach a process, directly or as a part of another variable. `None` if all of them do.
 /// The `running` release counts too, because after a rollback its processes are not those of the spec.
 fn used_variables(spec: &AppSpec, running: Option<&ReleaseSpec>) -> Option<BTreeSet<String>> {
-    if !spec.is_imageless() || running.is_some_and(|release| !release.has_only_process_images()) {
+    if !spec.lacks_app_image() || running.is_some_and(|release| !release.has_only_process_images()) {
         return None;
     }
-    let mut used = BTreeSet::new();
+    let builds = spec.processes.values().filter_map(|process| process.build.as_ref());
+    let mut used = BTreeSet::from_iter(builds.flat_map(|build| build.settings.secrets.iter().cloned()));
     for process in spec.processes.values().chain(running.into_iter().flat_map(|release| release.processes.values())) {
         let files = process.files.iter().filter(|file| file.expand).map(|file| &file.content);
         used.extend(process.env.values().chain(files).flat_map(|text| template::names(text)));

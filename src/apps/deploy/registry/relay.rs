@@ -111,10 +111,10 @@ impl Relay {
     }
 }
 
-/// The read-only part of the registry API, for the images that the file lists, or for `only` one of them.
-pub(crate) fn routes(file: &Path, only: Option<&str>) -> anyhow::Result<Router> {
+/// The read-only part of the registry API, for the images that the file lists, or for `only` some of them.
+pub(crate) fn routes(file: &Path, only: Option<&[String]>) -> anyhow::Result<Router> {
     let mut config: Config = bko_base::json::from_slice(&bko_runtime::file::read(file)?)?;
-    config.images.retain(|image| only.is_none_or(|only| only == image));
+    config.images.retain(|image| only.is_none_or(|only| only.contains(image)));
     let images: anyhow::Result<Vec<_>> = config.images.iter().map(|image| RelayedImage::parse(image)).collect();
     let authorities = config.ca_bundle.into_bytes();
     // The kubelet repeats a failed pull, so the client need not insist.

@@ -53,9 +53,9 @@ pub struct RegistryArgs {
     /// File in JSON with the images of other registries to relay, and their logins
     #[arg(long, value_name = "FILE")]
     relay: Option<PathBuf>,
-    /// One of those images, which --builder-listen serves alone, for the builds of forks
+    /// One of those images that --builder-listen serves too, for the builds of forks; repeat it for several
     #[arg(long, value_name = "IMAGE", requires = "relay")]
-    relay_builder: Option<String>,
+    relay_builder: Vec<String>,
     /// Address that serves --relay-builder
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(5002))]
     builder_listen: ListenAddress,
@@ -123,11 +123,11 @@ impl RegistryArgs {
         if let Some(file) = &self.relay {
             let relay = |only| relay::routes(file, only).with_context(|| format!("--relay {}", file.display()));
             routes = routes.merge(relay(None)?);
-            if let Some(builder) = &self.relay_builder {
+            if !self.relay_builder.is_empty() {
                 let (listener, tls) = (bind(self.builder_listen)?, Some(certificate.acceptor()?));
                 tokio::spawn(http::run(
                     listener,
-                    relay(Some(builder.as_str()))?,
+                    relay(Some(self.relay_builder.as_slice()))?,
                     bounds(),
                     tls,
                     shutdown.closing.clone(),

@@ -1,6 +1,6 @@
 //! Builds in a list, and the steps of one on a time axis. Pure.
 
-use bko_apps_core::api::{Build, BuildPhase, Strategy, annotation};
+use bko_apps_core::api::{Build, BuildPhase, BuiltImage, Strategy, annotation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -33,11 +33,32 @@ pub(crate) struct BuildSummary {
     millis: Option<i64>,
     total_steps: u32,
     cached_steps: u32,
+    /// The app's own image, if that is built.
     image: Option<String>,
+    /// The images of the process types that have their own build.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    images: Vec<ProcessImage>,
     /// The first release that is kept of those that run its image.
     release: Option<u32>,
     /// Who has asked for it. It is known while it runs, and then from its release.
     actor: Option<String>,
+}
+
+/// An image that a build has made for process types.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "AppBuildImage")]
+struct ProcessImage {
+    processes: Vec<String>,
+    image: String,
+    strategy: Option<Strategy>,
+    /// Whether it is the image of an earlier build.
+    reused: bool,
+}
+
+impl From<BuiltImage> for ProcessImage {
+    fn from(BuiltImage { processes, image, strategy, reused, .. }: BuiltImage) -> Self {
+        Self { processes, image: image.reference, strategy, reused }
+    }
 }
 
 impl BuildSummary {
@@ -62,7 +83,8 @@ impl BuildSummary {
             started_at: status.started_at,
             total_steps: status.total_steps,
             cached_steps: status.cached_steps,
-            image: status.image.map(|image| image.reference),
+            image: status.image.filter(|_| !spec.processes.skips_app_image).map(|image| image.reference),
+            images: status.images.into_iter().map(ProcessImage::from).collect(),
             release: release.map(|release| release.spec.number),
             actor: release.map_or(asker, |release| release.spec.actor.as_ref()).cloned(),
         }

@@ -178,14 +178,15 @@ fn settings(from: Option<&Release>, to: &Release) -> Vec<Setting> {
 
 /// Viewers see these changes, and people put tokens even into variables and files that are not secret.
 fn hide_values(setting: &mut Setting) {
-    if matches!(setting.name.split('.').nth(1), Some("env" | "files")) {
+    let mut keys = setting.name.split('.').skip(1).skip_while(|key| *key == "build");
+    if matches!(keys.next(), Some("env" | "files")) {
         setting.from = setting.from.take().map(|_| "(hidden)".to_owned());
         setting.to = setting.to.take().map(|_| "(a new value)".to_owned());
     }
 }
 
 fn own_images(release: &ReleaseSpec) -> BTreeMap<String, String> {
-    let names = release.processes.iter().filter(|(_, process)| process.image.is_some());
+    let names = release.processes.iter().filter(|(_, process)| process.has_own_image());
     names.map(|(name, _)| (name.clone(), release.image_of(name).reference.clone())).collect()
 }
 

@@ -22,6 +22,7 @@ use crate::deploy::api::bodies::{ConfigChange, DeployQuery, Deployment, check_te
 use crate::deploy::api::changes::{permitted, submit};
 use crate::deploy::ops::deploy::{Deploy, Settings};
 use crate::deploy::ops::order::{Order, Submitted};
+use crate::import::choice::Databases;
 use crate::import::summary::PublicHost;
 use crate::import::{self, Summary};
 use crate::ops::{Context, Outcome, because, failed, usage, version};
@@ -33,6 +34,16 @@ use crate::settings::ops::config;
 pub(crate) struct ComposeFile {
     /// Its text.
     compose: String,
+    /// How databases run, where that differs from the default: `SERVICE:process` or `SERVICE:addon`, with commas.
+    databases: Option<String>,
+}
+
+/// The choices for the review of a template.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TemplateChoices {
+    /// How databases run, where that differs from the default: `SERVICE:process` or `SERVICE:addon`, with commas.
+    databases: Option<String>,
 }
 
 /// What to deploy: either `compose` or `template`. It has no `Debug`, since it holds the values of config vars.
@@ -43,6 +54,8 @@ pub(crate) struct StackDeployment {
     compose: Option<String>,
     /// The name of a template of the catalogue.
     template: Option<String>,
+    /// How databases run, where that differs from the default: `SERVICE:process` or `SERVICE:addon`, with commas.
+    databases: Option<String>,
     /// The `digest` of a review. With it, files that differ from the reviewed ones are refused.
     digest: Option<String>,
     /// Config vars to set first.
@@ -86,7 +99,7 @@ struct Stack {
     settings: Settings,
 }
 
-pub(crate) const CHECK_TEMPLATE: Operation<(), (), StackReview> =
+pub(crate) const CHECK_TEMPLATE: Operation<TemplateChoices, (), StackReview> =
     Operation::get("/api/projects/{project}/templates/{name}", "checkTemplate", DEVELOPER)
         .summary("Shows what a template would run and publish, without changing anything.");
 pub(crate) const CHECK_COMPOSE: Operation<(), ComposeFile, StackReview> =
@@ -102,14 +115,14 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
     vec![CHECK_TEMPLATE.serve(check_template), CHECK_COMPOSE.serve(check_compose), DEPLOY_STACK.serve(deploy)]
 }
 
-async fn check_template(call: Call) -> Outcome<StackReview> {
+async fn check_template(call: Call, query: TemplateChoices) -> Outcome<StackReview> {
     let ctx = open(&call, drop).await?;
-    review(&call, &ctx, Stack::of_template(&call, &ctx, call.parameter("name")).await?).await
+    review(&call, &ctx, Stack::of_template(&call, &ctx, call.parameter("name"), query.databases).await?).await
 }
 
 async fn check_compose(call: Call, body: ComposeFile) -> Outcome<StackReview> {
     let ctx = open(&call, drop).await?;
-    review(&call, &ctx, Stack::of_compose(&ctx, body.compose).await?).await
+    review(&call, &ctx, Stack::of_compose(&ctx, body.compose, body.databases).await?).await
 }
 
 async fn review(call: &Call, ctx: &Context, stack: Stack) -> Outcome<StackReview> {
@@ -142,8 +155,8 @@ async fn deploy(call: Call, body: StackDeployment) -> Outcome<Reported<Submitted
     let ctx = open(&call, drop).await?;
     version::check(&ctx, &ctx.app().await?)?;
     let stack = match (body.compose, &body.template) {
-        (Some(compose), None) => Stack::of_compose(&ctx, compose).await?,
-        (None, Some(name)) => Stack::of_template(&call, &ctx, name).await?,
+        (Some(compose), None) => Stack::of_compose(&ctx, compose, body.databases).await?,
+        (None, Some(name)) => Stack::of_template(&call, &ctx, name, body.databases).await?,
         _ => return Err(usage("expected either compose or template")),
     };
     if body.digest.is_some_and(|reviewed| reviewed != stack.digest) {
@@ -172,22 +185,28 @@ async fn checked(call: &Call, ctx: &Context, settings: Settings) -> Outcome<Depl
 }
 
 impl Stack {
-    async fn of_compose(ctx: &Context, compose: String) -> Outcome<Self> {
+    async fn of_compose(ctx: &Context, compose: String, databases: Option<String>) -> Outcome<Self> {
         let files = BTreeMap::from([("compose.yaml".to_owned(), compose)]);
-        Self::convert(ctx, "the converted Compose file".to_owned(), files).await
+        Self::convert(ctx, "the converted Compose file".to_owned(), files, databases).await
     }
 
-    async fn of_template(call: &Call, ctx: &Context, name: &str) -> Outcome<Self> {
+    async fn of_template(call: &Call, ctx: &Context, name: &str, databases: Option<String>) -> Outcome<Self> {
         let template = templates::find(call, name).await?;
-        Self::convert(ctx, format!("the converted template {name}"), template.files).await
+        Self::convert(ctx, format!("the converted template {name}"), template.files, databases).await
     }
 
     /// On a thread of its own, so a large file delays no other request. `place` names the settings in errors.
-    async fn convert(ctx: &Context, place: String, files: BTreeMap<String, String>) -> Outcome<Self> {
+    async fn convert(
+        ctx: &Context,
+        place: String,
+        files: BTreeMap<String, String>,
+        databases: Option<String>,
+    ) -> Outcome<Self> {
+        let databases: Databases = databases.unwrap_or_default().parse().map_err(|why: String| usage(why))?;
         let app = ctx.name.clone();
         let conversion = tokio::task::spawn_blocking(move || -> Outcome<Self> {
             let digest = hex::encode(Sha256::digest(bko_base::json::to_value(&files).to_string()));
-            let converted = import::from_files(&app, &files).map_err(usage)?;
+            let converted = import::convert(&app, &files, databases).map_err(usage)?;
             let settings = settings_file::parse(&place, &converted.text).map_err(usage)?.into();
             Ok(Self { summary: converted.summary, text: converted.text, digest, settings })
         });

@@ -1,80 +1,223 @@
-//! `build` or `image` of the app's services → how the app gets its image. Pure.
+//! `build` of a service → what is built for production, and what its Dockerfile says. Pure.
 
-use super::super::{Folder, Plan, folder};
+use std::collections::BTreeMap;
+
+use bko_apps_core::ports::may_be_http;
+
+use super::super::{Folder, words};
+use super::dockerfile::{self, Copied, Stage};
 use super::interpolation::Dotenv;
 use super::merged::Merged;
-use super::service::Service;
 
-/// The services have one origin, so one of them says it all.
-pub(super) fn read(services: &[&Service<'_>], folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Plan) {
-    let Some(first) = services.iter().min_by_key(|one| !one.keys.get("build").exists()) else { return };
-    let build = first.keys.get("build");
-    if build.exists() {
-        paths(&build, folder, dotenv, plan);
-        arguments(&build, dotenv, plan);
-        if let Some((from, stage)) = dotenv.read(&build.get("target")).filter(|(_, stage)| !stage.is_empty()) {
-            plan.set(&from, &["build", "target"], stage);
-        }
-    } else if let Some((from, reference)) = dotenv.read(&first.keys.get("image")) {
-        plan.image(&from, &reference);
-    }
-    for keys in services.iter().map(|service| &service.keys) {
-        let build = keys.get("build");
-        if build.exists() {
-            keys.get("image").needless("the platform names the image that it builds");
-        }
-        for key in ["cache_from", "cache_to", "pull", "tags", "labels"] {
-            build.get(key).needless("the platform keeps the cache, and names the image");
-        }
-        build.get("dockerfile_inline").leave("write it into a Dockerfile");
-        build.get("secrets").leave("set each secret as a config var, and list it in `build.secrets`");
-        build.get("ssh").leave("a build has no SSH agent; use a token in `build.secrets`");
-        build.get("platforms").leave("list them in `build.arch`, if they differ from the nodes' architecture");
-    }
+/// The words in the names of stages and Dockerfiles that are for development.
+const DEVELOPMENT: [&str; 6] = ["dev", "development", "devel", "develop", "local", "debug"];
+/// The names of stages for production, the surest first.
+const PRODUCTION: [&str; 7] = ["production", "prod", "release", "runner", "runtime", "final", "deploy"];
+/// The ends of the names of files, and the names of folders, that an image copies to install its dependencies.
+const MANIFESTS: &str = ".json .lock .txt .toml .yaml .yml .mod .sum .sh .conf .ini .cnf .xml .csproj .npmrc .md \
+                         Gemfile Pipfile Caddyfile package composer. go. entrypoint start";
+const SETUP_FOLDERS: [&str; 7] = ["requirements", "docker", ".docker", "compose", "scripts", "patches", "prisma"];
+
+#[derive(Clone)]
+pub(super) struct Build {
+    /// The folder that is built, from the current folder. It may begin with `..`.
+    pub(super) context: String,
+    /// From the context.
+    pub(super) dockerfile: String,
+    pub(super) target: Option<String>,
+    /// Why the platform cannot build it.
+    pub(super) obstacle: Option<&'static str>,
+    /// None without a Dockerfile, or if that lacks the target.
+    pub(super) stage: Option<Stage>,
+    /// The stage or the Dockerfile for development that the file names, and that this build replaces.
+    pub(super) replaces: Option<String>,
+    /// The lines of its `.dockerignore`.
+    ignored: Vec<String>,
 }
 
-/// Whether the folder that is built has a Procfile, which then names the process types of the image.
-pub(super) fn has_procfile(services: &[&Service<'_>], folder: &Folder<'_>, dotenv: &Dotenv) -> bool {
-    let Some(build) = services.iter().map(|one| one.keys.get("build")).find(Merged::exists) else { return false };
-    let context = dotenv.read(&build.get_or_short("context")).map_or_else(|| ".".to_owned(), |(_, path)| path);
-    folder.path(&format!("./{context}/Procfile")).is_some_and(|path| folder.exists(&path))
-}
-
-fn paths(build: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv, plan: &mut Plan) {
-    let (context, dockerfile) = (build.get_or_short("context"), build.get("dockerfile"));
-    let read = dotenv.read(&context);
-    let written = read.as_ref().map_or(".", |(_, path)| path.as_str());
-    let is_remote = written.contains("://") || written.starts_with("git@");
-    let Some(built) = folder.path(written).filter(|_| !is_remote) else {
-        let advice = if is_remote {
-            "`bko-install app deploy --git URL` builds a repository"
+/// A relative path with `..` only at its start. The folder itself is `.`.
+fn normalized(path: &str) -> String {
+    let mut parts = Vec::new();
+    for part in path.split('/').filter(|part| !["", "."].contains(part)) {
+        if part == ".." && parts.last().is_some_and(|last| *last != "..") {
+            parts.pop();
         } else {
-            "this is outside the current folder; run `app init --from` there, or set it as `build.context`"
-        };
-        dockerfile.leave("set it as `build.dockerfile`, as a path in the context");
-        return if context.exists() { context.leave(advice) } else { build.leave(advice) };
-    };
-    if let Some(from) = build.nodes().last().filter(|_| built != ".") {
-        let from = read.as_ref().map_or_else(|| from.get("context"), |(from, _)| from.clone());
-        plan.set(&from, &["subPath"], built.as_str());
+            parts.push(part);
+        }
     }
-    let Some((from, file)) = dotenv.read(&dockerfile) else { return };
-    let path = folder.path(&format!("{written}/{file}")).filter(|_| !file.starts_with('/'));
-    match path.as_deref().and_then(|path| folder::relative(&built, path)) {
-        Some(inside) => plan.set(&from, &["build", "dockerfile"], inside),
-        None => from.leave("the Dockerfile is outside the folder that is built; move it into that folder"),
-    }
+    if parts.is_empty() { ".".into() } else { parts.join("/") }
 }
 
-fn arguments(build: &Merged<'_>, dotenv: &Dotenv, plan: &mut Plan) {
-    for (name, from, written) in build.get("args").pairs() {
-        let value = written.map(|written| dotenv.expand(&written)).or_else(|| dotenv.get(&name).cloned());
-        if value.as_ref().is_some_and(|value| value.is_from_file && !value.has_secret) {
-            from.remark("the value comes from .env, so review `build.env` before you commit");
+/// A path of the Compose file, from the current folder. None if it is no relative path.
+pub(super) fn locate(folder: &Folder<'_>, path: &str) -> Option<String> {
+    let whole = folder.beside(path);
+    let is_relative = !path.starts_with(['/', '~']) && !whole.starts_with('/') && !path.contains([':', '$']);
+    is_relative.then(|| normalized(&whole))
+}
+
+/// The way from a folder to a path in it, which is empty for the folder itself.
+pub(super) fn inside<'p>(folder: &str, path: &'p str) -> Option<&'p str> {
+    let rest = match folder {
+        _ if folder == path => "",
+        "." | "" => path,
+        _ => path.strip_prefix(folder)?.strip_prefix('/')?,
+    };
+    (rest.split('/').next() != Some("..")).then_some(rest)
+}
+
+fn is_for_development(name: &str) -> bool {
+    name.to_ascii_lowercase().split(['.', '-', '_']).any(|word| DEVELOPMENT.contains(&word))
+}
+
+fn production_stage(stages: &[Stage]) -> Option<&Stage> {
+    let is_called = |stage: &Stage, name: &str| {
+        let own = stage.name.to_ascii_lowercase();
+        own == name || own == format!("{name}-stage") || (name.starts_with("prod") && own.ends_with(name))
+    };
+    PRODUCTION.iter().find_map(|name| stages.iter().rev().find(|stage| is_called(stage, name)))
+}
+
+fn is_code(source: &str) -> bool {
+    let is_manifest = MANIFESTS.split_whitespace().any(|end| source.ends_with(end));
+    !is_manifest && !source.split('/').any(|part| SETUP_FOLDERS.contains(&part))
+}
+
+impl Build {
+    pub(super) fn of(keys: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv) -> Self {
+        let text = |key: Merged<'_>| Some(dotenv.expand(&key.last()?.text()?).template).filter(|text| !text.is_empty());
+        let written = text(keys.get_or_short("context")).unwrap_or_else(|| ".".into());
+        let file = text(keys.get("dockerfile")).unwrap_or_else(|| "Dockerfile".into());
+        let context = locate(folder, &written);
+        let path = context.as_ref().filter(|_| !file.starts_with('/')).map(|it| normalized(&format!("{it}/{file}")));
+        let dockerfile = context.as_deref().zip(path.as_deref()).and_then(|(context, path)| inside(context, path));
+        let obstacle = match (&context, dockerfile) {
+            (None, _) => Some("its context is no folder of this repository; name its image in `image` instead"),
+            (_, None) => Some("its Dockerfile is outside the folder that is built; move it into that folder"),
+            _ if keys.get("dockerfile_inline").exists() => Some("write its `dockerfile_inline` into a Dockerfile"),
+            _ => None,
+        };
+        let mut build = Self {
+            dockerfile: dockerfile.unwrap_or(&file).to_owned(),
+            context: context.unwrap_or(written),
+            target: text(keys.get("target")).filter(|target| !target.contains('$')),
+            obstacle,
+            stage: None,
+            replaces: None,
+            ignored: Vec::new(),
+        };
+        if obstacle.is_none() {
+            let arguments = keys.get("args").pairs().into_iter();
+            let arguments = arguments.filter_map(|(name, _, value)| Some((name, dotenv.expand(&value?).plain()?)));
+            build.read(folder, &arguments.collect());
         }
-        match value.filter(|value| !value.has_secret).and_then(|value| value.plain()) {
-            Some(value) => plan.build_variable(&from, &name, &value),
-            None => from.leave("its value is secret or unknown; use `build.env`, or a config var in `build.secrets`"),
+        build
+    }
+
+    /// The path of a file of the context, from the current folder.
+    pub(super) fn path(&self, name: &str) -> String {
+        normalized(&format!("{}/{name}", self.context))
+    }
+
+    fn read(&mut self, folder: &Folder<'_>, arguments: &BTreeMap<String, String>) {
+        let (parent, name) = self.dockerfile.split_at(self.dockerfile.rfind('/').map_or(0, |end| end + 1));
+        let others = ["Dockerfile.prod", "Dockerfile.production", "prod.Dockerfile", "Dockerfile"];
+        let mut siblings = others.into_iter().filter(|_| is_for_development(name)).map(|it| format!("{parent}{it}"));
+        if let Some(sibling) = siblings.find(|path| folder.is_file(&self.path(path))) {
+            self.replaces = Some(std::mem::replace(&mut self.dockerfile, sibling));
+            self.target = None;
         }
+        let stages = dockerfile::stages(&folder.text(&self.path(&self.dockerfile)).unwrap_or_default(), arguments);
+        let named = |name: &String| stages.iter().find(|stage| stage.name.eq_ignore_ascii_case(name));
+        let mut stage = self.target.as_ref().map_or(stages.last(), named);
+        if let Some(old) = stage.filter(|stage| is_for_development(&stage.name))
+            && let Some(new) = production_stage(&stages)
+        {
+            self.replaces.get_or_insert_with(|| old.name.clone());
+            (self.target, stage) = (Some(new.name.clone()), Some(new));
+        }
+        self.stage = stage.cloned();
+        let ignored = folder.mounted_text(&self.path(".dockerignore")).unwrap_or_default();
+        let patterns = ignored.lines().map(|line| line.trim().trim_start_matches("**/").trim_start_matches("./"));
+        self.ignored = patterns.map(|line| line.trim_end_matches("/*").trim_matches('/').to_owned()).collect();
+    }
+
+    /// The port that its Dockerfile names.
+    pub(super) fn port(&self) -> Option<u16> {
+        let stage = self.stage.as_ref()?;
+        let exposed = stage.ports.iter().copied().find(|port| may_be_http(*port));
+        let of_command = words::port(&[format!("{} {}", stage.entrypoint, stage.command)]);
+        let of_base = match stage.base.rsplit('/').next().and_then(|name| name.split(':').next()) {
+            _ if stage.base.contains("fpm") => Some(9000),
+            Some("nginx-unprivileged") => Some(8080),
+            Some("nginx" | "httpd" | "caddy") => Some(80),
+            _ => stage.base.contains("apache").then_some(80),
+        };
+        of_command.or(exposed).or(stage.stated_port()).or(of_base)
+    }
+
+    fn is_ignored(&self, path: &str) -> bool {
+        let matches = |pattern: &String, name: &str| match pattern.split_once('*') {
+            Some((start, end)) => name.starts_with(start) && name.ends_with(end),
+            None => inside(pattern, name).is_some(),
+        };
+        let mut patterns = self.ignored.iter().filter(|pattern| !["", ".", "*", "**"].contains(&pattern.as_str()));
+        patterns.any(|pattern| matches(pattern, path) || path.split('/').any(|part| matches(pattern, part)))
+    }
+
+    fn copies(&self) -> &[Copied] {
+        self.stage.as_ref().map_or(&[], |stage| stage.copies.as_slice())
+    }
+
+    /// Whether a folder is the whole context, or has it. `path` is from the current folder.
+    pub(super) fn is_within(&self, path: &str) -> bool {
+        inside(path, &self.context).is_some()
+    }
+
+    /// Whether the code in a folder goes into the image.
+    pub(super) fn has_folder(&self, path: &str) -> bool {
+        let Some(way) = inside(&self.context, path).or(self.is_within(path).then_some("")) else { return false };
+        let overlaps = |Copied { source, .. }: &Copied| {
+            inside(source, way).is_some() || (inside(way, source).is_some() && is_code(source))
+        };
+        // Without a Dockerfile, the whole folder is built.
+        (self.stage.is_none() && way.is_empty()) || (self.copies().iter().any(overlaps) && !self.is_ignored(way))
+    }
+
+    /// Whether the Dockerfile copies files to this folder of the image, or into it.
+    pub(super) fn copies_to(&self, folder: &str) -> bool {
+        self.copies().iter().filter_map(|copied| copied.target.as_deref()).any(|place| inside(folder, place).is_some())
+    }
+
+    /// Where the image has a folder, if it is copied as a whole.
+    pub(super) fn place_of(&self, path: &str) -> Option<String> {
+        let way = inside(&self.context, path)?;
+        self.copies().iter().rev().find_map(|copied| {
+            let place = normalized(&format!("{}/{}", copied.target.as_ref()?, inside(&copied.source, way)?));
+            (place != ".").then(|| format!("/{place}"))
+        })
+    }
+
+    /// Whether the image has the file or the folder `path` at `target`.
+    pub(super) fn has_at(&self, path: &str, target: &str) -> bool {
+        let Some(way) = inside(&self.context, path).filter(|way| !self.is_ignored(way)) else { return false };
+        self.copies().iter().any(|copied| {
+            let (Some(rest), Some(place)) = (inside(&copied.source, way), &copied.target) else { return false };
+            let name = way.rsplit('/').next().filter(|_| rest.is_empty() && place.ends_with('/'));
+            [Some(rest), name]
+                .into_iter()
+                .flatten()
+                .any(|end| normalized(&format!("{place}/{end}")) == normalized(target))
+        })
+    }
+
+    /// The text files that the Dockerfile copies one by one into `/etc`, each with its path in the image.
+    pub(super) fn settings(&self, folder: &Folder<'_>) -> Vec<(String, String)> {
+        let read = |Copied { source, target }: &Copied| {
+            let target = target.as_ref().filter(|target| target.starts_with("/etc/"))?;
+            let is_folder = target.ends_with('/') || target.ends_with(".d");
+            let name = source.rsplit('/').next().filter(|_| is_folder).unwrap_or_default();
+            Some((format!("/{}", normalized(&format!("{target}/{name}"))), folder.mounted_text(&self.path(source))?))
+        };
+        self.copies().iter().filter_map(read).collect()
     }
 }

@@ -4,7 +4,6 @@
 const HOST_KEYS: [&str; 6] = ["host", "server", "source", "addr", "--host", "-h"];
 /// The ends of the names of variables that hold a bare host name.
 pub(super) const HOST_ENDS: [&str; 8] = ["HOSTNAME", "HOSTS", "HOST", "SERVER", "ADDRESS", "ADDR", "ENDPOINT", "SEEDS"];
-pub(super) const LOCAL: [&str; 3] = ["localhost", "127.0.0.1", "host.docker.internal"];
 
 /// Those in a URL, before a port, or after a key such as `host=`. A bare word is none: `redis` may name a driver.
 pub(super) fn in_text(text: &str) -> Vec<&str> {

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::validate::{LONGEST_VARIABLE, Total};
+use bko_apps_core::validate::{LONGEST_VARIABLE, MOST_VARIABLES, Total};
 use indexmap::IndexMap;
 
 use super::super::secret::is_secret;
 use super::super::{Folder, Node};
 use super::env_file::{self, Assignment};
+use super::examples;
 use super::merged::Merged;
 
 /// Defaults within defaults.
@@ -55,6 +56,13 @@ impl Text {
     }
 }
 
+/// The variables of an `env_file`.
+pub(super) struct EnvFile {
+    pub(super) variables: Vec<(String, Text)>,
+    /// The path of the example that they are from, if the file is missing.
+    pub(super) example: Option<String>,
+}
+
 /// The variables that the lines of env files can read.
 #[derive(Default)]
 pub(super) struct Scope {
@@ -69,24 +77,45 @@ impl Scope {
         if !keys.get("env_file").exists() {
             return Self::default();
         }
-        let mut known = dotenv.0.clone();
+        let mut known = dotenv.clone();
         for (name, _, written) in keys.get("environment").pairs() {
             if let Some(written) = written {
-                known.entry(name).or_insert_with(|| dotenv.expand(&written));
+                known.values.entry(name).or_insert_with(|| dotenv.expand(&written));
             }
         }
-        Self { fixed: known.keys().cloned().collect(), known: Dotenv(known) }
+        Self::over(known)
     }
 
-    /// The variables of an env file. None if it is missing, or if it cannot be read, which stops the import.
-    pub(super) fn read(&mut self, folder: &Folder<'_>, path: &str, format: &Node<'_>) -> Option<Vec<(String, Text)>> {
-        let bytes = folder.bytes(path)?;
+    fn over(known: Dotenv) -> Self {
+        Self { fixed: known.values.keys().cloned().collect(), known }
+    }
+
+    /// An env file, or else its example. None if both are missing, or if it cannot be read, which stops the import.
+    pub(super) fn read(&mut self, folder: &Folder<'_>, path: &str, format: &Node<'_>) -> Option<EnvFile> {
+        let Some(bytes) = folder.bytes(path) else {
+            let example = examples::find(folder, path)?;
+            format.take();
+            return Some(EnvFile { variables: self.assign_example(folder, &example), example: Some(example) });
+        };
         let variables = match format.text().as_deref() {
             None => self.assign(&bytes, false),
             Some("raw") => self.assign(&bytes, true),
             Some(_) => Err("its `format` is not raw, which is the only one that Compose has".into()),
         };
-        variables.map_err(|why| folder.stop(path, why)).ok()
+        let variables = variables.and_then(|all| match all.len() {
+            ..=MOST_VARIABLES => Ok(all),
+            count => Err(format!("it has {count} variables, and a process has at most {MOST_VARIABLES}")),
+        });
+        Some(EnvFile { variables: variables.map_err(|why| folder.stop(path, why)).ok()?, example: None })
+    }
+
+    /// An example is written for people, so a line that Compose would refuse is skipped.
+    fn assign_example(&mut self, folder: &Folder<'_>, path: &str) -> Vec<(String, Text)> {
+        let bytes = folder.bytes(path).unwrap_or_default();
+        self.assign(&bytes, false).unwrap_or_else(|_| {
+            let lines = bytes.split(|byte| *byte == b'\n');
+            lines.flat_map(|line| self.assign(line, false).unwrap_or_default()).collect()
+        })
     }
 
     fn assign(&mut self, bytes: &[u8], is_raw: bool) -> Result<Vec<(String, Text)>, String> {
@@ -104,7 +133,7 @@ impl Scope {
             total.check().map_err(|limit| format!("line {line}: {limit}"))?;
             value.is_from_file = true;
             if !self.fixed.contains(&name) {
-                self.known.0.insert(name.clone(), value.clone());
+                self.known.values.insert(name.clone(), value.clone());
             }
             all.insert(name, value);
         }
@@ -113,28 +142,54 @@ impl Scope {
 }
 
 /// The variables of `.env`.
-#[derive(Default)]
-pub(super) struct Dotenv(BTreeMap<String, Text>);
+#[derive(Clone, Default)]
+pub(super) struct Dotenv {
+    values: BTreeMap<String, Text>,
+    /// Those of its example, if it is missing. They count only where the Compose file has no default.
+    examples: BTreeMap<String, Text>,
+}
 
 impl Dotenv {
-    /// That beside the Compose file. Remarks are made at `about`.
-    pub(super) fn of(folder: &Folder<'_>, about: &Node<'_>) -> Self {
-        let (path, mut scope) = (folder.beside(".env"), Scope::default());
-        // Compose skips a folder of this name, which is often a virtual environment of Python.
-        let bytes = folder.is_file(&path).then(|| folder.bytes(&path)).flatten().unwrap_or_default();
-        let variables = scope.assign(&bytes, false).map_err(|why| folder.stop(&path, why)).unwrap_or_default();
-        for (name, _) in variables.iter().filter(|(_, value)| value.has_gap) {
-            about.remark(&format!("{name} in .env needs a variable that is not set there"));
+    /// With those variables of these files that are not set yet. A file that cannot be read stops the import.
+    pub(super) fn with_files(&self, folder: &Folder<'_>, paths: &[String]) -> Self {
+        let mut scope = Scope::over(self.clone());
+        for path in paths {
+            if let Err(why) = scope.assign(&folder.bytes(path).unwrap_or_default(), false) {
+                folder.stop(path, why);
+            }
         }
         scope.known
     }
 
+    pub(super) fn add_examples(&mut self, folder: &Folder<'_>, path: &str) {
+        let variables = Scope::over(self.clone()).assign_example(folder, path);
+        for (name, value) in variables.into_iter().filter(|(_, value)| !value.has_gap) {
+            // No key of the Compose file reads this one, and without it no service may start.
+            let all = if name == "COMPOSE_PROFILES" { &mut self.values } else { &mut self.examples };
+            all.entry(name).or_insert(value);
+        }
+    }
+
+    pub(super) fn add_examples_of(&mut self, other: &Self) {
+        for (name, value) in &other.examples {
+            self.examples.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: Text) {
+        self.values.insert(name.to_owned(), value);
+    }
+
     pub(super) fn all(&self) -> &BTreeMap<String, Text> {
-        &self.0
+        &self.values
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Text> {
-        self.0.get(name)
+        self.values.get(name)
+    }
+
+    pub(super) fn examples(&self) -> &BTreeMap<String, Text> {
+        &self.examples
     }
 
     pub(super) fn expand(&self, written: &str) -> Text {
@@ -205,7 +260,13 @@ impl Dotenv {
             }
             (Some('-'), None) | (Some('+'), Some(_)) => self.append(letters.as_str(), text, depth + 1),
             (Some('+'), None) => {}
-            (None | Some('?'), None) if !name.is_empty() => text.gap(name),
+            (None | Some('?'), None) if !name.is_empty() => {
+                let default = self.examples.get(name).and_then(|example| examples::default(name, example));
+                match default.filter(|default| !default.is_empty()) {
+                    Some(default) => text.template.push_str(&default),
+                    None => text.gap(name),
+                }
+            }
             _ => text.malformed(name),
         }
         let added = &text.template[start..];

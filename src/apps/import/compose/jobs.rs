@@ -3,16 +3,17 @@
 use bko_apps_core::validate::RELEASE;
 
 use super::interpolation::Dotenv;
-use super::merged::Merged;
+use super::merged::{Merged, OVERRIDE};
+use super::probe;
 use super::service::Service;
-use super::{hosts, probe};
 
 /// Services with one of these words in their names are run by hand.
 const TASKS: [&str; 9] = ["seed", "setup", "init", "test", "tests", "shell", "console", "cli", "lint"];
 /// A migration with one of these words in its name or command must not run before each release.
 const BY_HAND: [&str; 7] = ["down", "downgrade", "rollback", "revert", "undo", "reset", "fresh"];
 /// A service with one of these words in its name or command keeps running.
-const WORKERS: [&str; 12] = [
+const WORKERS: [&str; 13] = [
+    "beat",
     "worker",
     "workers",
     "work",
@@ -26,6 +27,8 @@ const WORKERS: [&str; 12] = [
     "serve",
     "sidekiq",
 ];
+/// A single command with one of these words ends by itself.
+const JOBS: [&str; 6] = ["import", "migrate", "seed", "collectstatic", "loaddata", "provision"];
 /// Commands that keep a container running.
 const ENDLESS: [[&str; 2]; 3] = [["sleep", "infinity"], ["sleep", "inf"], ["tail", "f"]];
 
@@ -64,8 +67,13 @@ pub(super) fn is_named_migration(service: &Service<'_>) -> bool {
 
 fn is_awaited(service: &Service<'_>, all: &[Service<'_>]) -> bool {
     all.iter().any(|other| {
-        let condition = other.keys.get("depends_on").get(&service.name).get("condition");
-        condition.nodes().last().is_some_and(|one| one.peek() == "service_completed_successfully")
+        // Each pair of services comes here, and only a look at the values is cheap enough for that.
+        let may_wait = other.keys.nodes().any(|keys| {
+            let needed = &keys.peek()["depends_on"];
+            !needed.get(OVERRIDE).unwrap_or(needed)[&service.name].is_null()
+        });
+        let condition = || other.keys.get("depends_on").get(&service.name).get("condition");
+        may_wait && condition().nodes().last().is_some_and(|one| one.peek() == "service_completed_successfully")
     })
 }
 
@@ -82,31 +90,63 @@ fn never_ends(command: &str) -> bool {
     parts.windows(2).any(|pair| ENDLESS.contains(&[pair[0], pair[1]]))
 }
 
+/// Its `entrypoint` and `command` as one text.
+fn command_line(service: &Service<'_>, dotenv: &Dotenv) -> String {
+    ["entrypoint", "command"].map(|key| setting(&service.keys.get(key), dotenv).unwrap_or_default()).join(" ")
+}
+
+/// Whether its name or its command shows that it migrates a database.
+pub(super) fn migrates(service: &Service<'_>, dotenv: &Dotenv) -> bool {
+    let command = command_line(service, dotenv);
+    is_named_migration(service) || ["migrat", "alembic", "db:prepare"].iter().any(|word| command.contains(word))
+}
+
+/// Whether Compose leaves it stopped after a success, and restarts it after a failure.
+fn restarts_on_failure(service: &Service<'_>, dotenv: &Dotenv) -> bool {
+    let policy = setting(&service.keys.get("deploy").get("restart_policy").get("condition"), dotenv);
+    policy.or_else(|| setting(&service.keys.get("restart"), dotenv)).is_some_and(|it| it.starts_with("on-failure"))
+}
+
+/// Whether its ports, its name, its command or its clients show that it keeps running.
+fn is_clearly_lasting(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
+    let (keys, name, command) = (&service.keys, service.name.to_lowercase(), command_line(service, dotenv));
+    let listens = service.route.is_some() || keys.get("ports").exists() || keys.get("expose").exists();
+    let is_worker = words(&name).chain(command.split([' ', '"'])).any(|word| WORKERS.contains(&word));
+    let is_addressed =
+        || all.iter().any(|other| other.name != service.name && other.environment.addresses(&service.hosts));
+    listens || is_worker || never_ends(&command) || is_addressed()
+}
+
 /// Whether a service of a stack is meant to end. A lasting one that is taken for a job would hold the release back.
 pub(super) fn runs_once(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
     if is_awaited(service, all) {
         return true;
     }
-    let (keys, name) = (&service.keys, service.name.to_lowercase());
-    let command = ["entrypoint", "command"].map(|key| setting(&keys.get(key), dotenv).unwrap_or_default()).join(" ");
-    let listens = service.route.is_some() || keys.get("ports").exists() || keys.get("expose").exists();
-    let is_worker = words(&name).chain(command.split([' ', '"'])).any(|word| WORKERS.contains(&word));
-    let is_addressed = all.iter().filter(|other| other.name != service.name).any(|other| {
-        let mut entries = other.environment.entries.iter();
-        entries.any(|(name, entry)| service.answers_to(&hosts::in_variable(name, &entry.value.template)))
-    });
-    if listens || is_worker || is_addressed || never_ends(&command) {
+    if is_clearly_lasting(service, all, dotenv) {
         return false;
     }
+    let (keys, command) = (&service.keys, command_line(service, dotenv));
     let is_unwatched = setting(&keys.get("exclude_from_hc"), dotenv).is_some_and(|flag| flag == "true");
     let is_checked = keys.get("healthcheck").get("test").exists();
+    let is_job = !is_checked && !command.contains([';', '&']) && words(&command).any(|word| JOBS.contains(&word));
     match setting(&keys.get("restart"), dotenv).as_deref() {
         Some("always" | "unless-stopped") => false,
         Some("no" | "false") => is_unwatched || !is_checked,
-        Some("on-failure") if is_unwatched => true,
+        _ if restarts_on_failure(service, dotenv) && (is_unwatched || is_job) => true,
         _ if is_unwatched => !command.trim().is_empty() || role(service, all, dotenv) != Role::Lasting,
         _ => !is_checked && !command.trim().is_empty() && role(service, all, dotenv) != Role::Lasting,
     }
+}
+
+/// Whether it may be a job that would restart after each success here: it has a command and `restart: on-failure`, and
+/// nothing shows whether it ends. The policy tells nothing if the file gives it to a lasting service too.
+pub(super) fn may_loop(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
+    let is_lasting =
+        |one: &Service<'_>| one.keys.get("healthcheck").get("test").exists() || is_clearly_lasting(one, all, dotenv);
+    restarts_on_failure(service, dotenv)
+        && !command_line(service, dotenv).trim().is_empty()
+        && !runs_once(service, all, dotenv)
+        && !all.iter().any(|one| restarts_on_failure(one, dotenv) && is_lasting(one))
 }
 
 pub(super) fn role(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> Role {
@@ -116,7 +156,7 @@ pub(super) fn role(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) 
     if is_awaited(service, all) {
         return once;
     }
-    let command = ["entrypoint", "command"].map(|key| setting(&keys.get(key), dotenv).unwrap_or_default()).join(" ");
+    let command = command_line(service, dotenv);
     // In a command only whole words count, so that the folders of a path do not.
     let has = |known: &[&str]| words(&name).chain(command.split([' ', '"', ':'])).any(|word| known.contains(&word));
     let policy = setting(&keys.get("deploy").get("restart_policy").get("condition"), dotenv);

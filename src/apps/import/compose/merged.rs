@@ -1,25 +1,27 @@
-//! One key of the Compose model, with each place that defines it: a service that is extended, the file, and its
-//! override file. The places stay apart, so that a note names the right one. Pure.
+//! One key of the Compose model, with each place that defines it: a service that is extended, an included
+//! file, the file, and those that override it. The places stay apart, so that a note names the right one. Pure.
+
+use std::collections::BTreeMap;
 
 use indexmap::IndexMap;
 
 use super::super::Node;
 
-const RESET: &str = "!reset";
-const OVERRIDE: &str = "!override";
+pub(super) const RESET: &str = "!reset";
+pub(super) const OVERRIDE: &str = "!override";
+/// The length of the path `services.NAME`.
+const SERVICE_DEPTH: usize = 2;
 
 #[derive(Clone)]
 struct Layer<'a> {
     node: Node<'a>,
-    /// It belongs to another service, where it may still count.
+    /// It is a copy from a service that is extended, where it may still count.
     is_inherited: bool,
 }
 
 impl Layer<'_> {
     fn replaced(&self) {
-        if !self.is_inherited {
-            self.node.needless("a later value replaces it");
-        }
+        if self.is_inherited { self.node.take() } else { self.node.needless("a later value replaces it") }
     }
 }
 
@@ -34,7 +36,9 @@ impl<'a> Merged<'a> {
 
     fn push(&mut self, node: Node<'a>, is_inherited: bool) {
         let tag = [RESET, OVERRIDE].into_iter().find(|tag| node.peek().get(tag).is_some());
-        if tag.is_some() {
+        // A command without a value brings back that of the image.
+        let is_null = !node.exists() && node.says_something() && ["command", "entrypoint"].contains(&node.key());
+        if tag.is_some() || is_null {
             self.0.drain(..).for_each(|layer| layer.replaced());
         }
         match tag {
@@ -43,11 +47,6 @@ impl<'a> Merged<'a> {
             None if node.exists() => self.0.push(Layer { node, is_inherited }),
             None => {}
         }
-    }
-
-    pub(super) fn extending(&self, base: &Self) -> Self {
-        let inherited = base.nodes().map(|node| Layer { node: node.clone(), is_inherited: true });
-        Self(inherited.chain(self.0.iter().cloned()).collect())
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Node<'a>> {
@@ -87,25 +86,56 @@ impl<'a> Merged<'a> {
         Some(last.node.clone())
     }
 
-    /// Of a list.
+    /// Of a list. An item replaces an equal one of an earlier place, and a mount replaces one with the same target.
     pub(super) fn items(&self) -> Vec<Node<'a>> {
-        self.nodes().flat_map(Node::items).collect()
+        let mut all = Vec::<Option<Layer<'a>>>::new();
+        let mut positions = BTreeMap::<String, usize>::new();
+        for Layer { node: list, is_inherited } in &self.0 {
+            let start = all.len();
+            for node in list.items() {
+                let earlier = if self.0.len() > 1 { positions.insert(identity(list, &node), all.len()) } else { None };
+                if let Some(earlier) = earlier.filter(|at| *at < start).and_then(|at| all[at].take()) {
+                    earlier.replaced();
+                }
+                all.push(Some(Layer { node, is_inherited: *is_inherited }));
+            }
+        }
+        all.into_iter().flatten().map(|layer| layer.node).collect()
     }
 
     /// Of a mapping.
     pub(super) fn entries(&self) -> Vec<(String, Self)> {
+        self.entries_extending(|_| Vec::new())
+    }
+
+    /// Of a mapping. `bases` gives the places that come right before an entry.
+    pub(super) fn entries_extending(&self, bases: impl Fn(&Node<'a>) -> Vec<Node<'a>>) -> Vec<(String, Self)> {
         let mut all = IndexMap::<String, Self>::new();
         for layer in &self.0 {
             for entry in layer.node.entries() {
-                all.entry(entry.key().to_owned()).or_default().push(entry, layer.is_inherited);
+                let inherited = bases(&entry).into_iter().map(|node| Layer { node, is_inherited: true });
+                let merged = all.entry(entry.key().to_owned()).or_default();
+                merged.push(entry, layer.is_inherited);
+                let own = merged.0.len().saturating_sub(1);
+                merged.0.splice(own..own, inherited);
             }
         }
         all.into_iter().filter(|(_, value)| value.exists()).collect()
     }
 
+    /// Of a list of names, or of a mapping whose values may be null: each name with its last place.
+    pub(super) fn names(&self) -> Vec<(String, Node<'a>)> {
+        let mut all = IndexMap::new();
+        for node in self.nodes().flat_map(Node::children) {
+            let name = node.peek().as_str().unwrap_or(node.key()).to_owned();
+            all.insert(name, node.peek().get(RESET).is_none().then_some(node));
+        }
+        all.into_iter().filter_map(|(name, node)| Some((name, node?))).collect()
+    }
+
     /// Of a mapping or a list of `NAME=value`: each name with its place, and with its value if it has one.
     pub(super) fn pairs(&self) -> Vec<(String, Node<'a>, Option<String>)> {
-        let mut all = IndexMap::<String, (Layer<'a>, Option<String>)>::new();
+        let mut all = IndexMap::<String, Option<(Layer<'a>, Option<String>)>>::new();
         for Layer { node: parent, is_inherited } in &self.0 {
             let is_list = parent.peek().is_array();
             for node in if is_list { parent.items() } else { parent.entries() } {
@@ -119,23 +149,23 @@ impl<'a> Merged<'a> {
                     None if is_list || (node.exists() && !is_reset) => continue,
                     value => (node.key().to_owned(), value),
                 };
-                if let Some((earlier, _)) = all.shift_remove(&name) {
-                    earlier.replaced();
-                }
                 if is_reset {
                     node.needless("it removes an earlier value");
-                } else {
-                    all.insert(name, (Layer { node, is_inherited: *is_inherited }, value));
+                }
+                let pair = (!is_reset).then_some((Layer { node, is_inherited: *is_inherited }, value));
+                if let Some((earlier, _)) = all.insert(name, pair).flatten() {
+                    earlier.replaced();
                 }
             }
         }
-        all.into_iter().map(|(name, (layer, value))| (name, layer.node, value)).collect()
+        all.into_iter().filter_map(|(name, pair)| pair.map(|(layer, value)| (name, layer.node, value))).collect()
     }
 
-    /// The places to name: a whole service does not speak for the one that it extends.
-    fn named(&self) -> impl Iterator<Item = &Node<'a>> {
-        let has_own = self.0.iter().any(|layer| !layer.is_inherited);
-        self.0.iter().filter(move |layer| !has_own || !layer.is_inherited).map(|layer| &layer.node)
+    /// Names its places. A whole service does not speak for one that it extends.
+    fn name(&self, note: impl Fn(&Node<'a>)) {
+        for Layer { node, is_inherited } in &self.0 {
+            if *is_inherited && node.origin().path.len() == SERVICE_DEPTH { node.take() } else { note(node) }
+        }
     }
 
     pub(super) fn take(&self) {
@@ -143,10 +173,24 @@ impl<'a> Merged<'a> {
     }
 
     pub(super) fn leave(&self, advice: &str) {
-        self.named().for_each(|node| node.leave(advice));
+        self.name(|node| node.leave(advice));
     }
 
     pub(super) fn needless(&self, why: &str) {
-        self.named().for_each(|node| node.needless(why));
+        self.name(|node| node.needless(why));
     }
+}
+
+/// What tells an item from the others of its list.
+fn identity(list: &Node<'_>, item: &Node<'_>) -> String {
+    let (path, value) = (list.origin().path, item.peek());
+    let target = match path.iter().map(|step| step.name.as_str()).rfind(|key| *key != OVERRIDE) {
+        Some("volumes" | "devices") => match value.as_str() {
+            Some(line) => line.split(':').skip(1).find(|part| part.starts_with('/')).or(Some(line)),
+            None => value["target"].as_str(),
+        },
+        Some("configs" | "secrets") => value.as_str().or(value["target"].as_str()).or(value["source"].as_str()),
+        _ => None,
+    };
+    target.map_or_else(|| value.to_string(), |target| target.trim_end_matches('/').to_owned())
 }

@@ -2,20 +2,28 @@
 //!
 //! A route is open only if every part of it, and of its proxy, is known to turn nobody away. Each proxy's module lists
 //! those parts. Any other part is a doubt, which keeps the service private and is named to the user.
+//!
+//! The edge takes over the routes in labels and variables. It also replaces a Traefik or a Caddy whose own files only
+//! route. Any other proxy keeps running with its own rules.
 
 mod caddy;
 mod configured;
 mod directives;
+mod kept;
 mod nginx;
 mod nginx_proxy;
 mod proxies;
+mod settle;
 mod traefik;
+mod upstream;
 
 use std::net::IpAddr;
 
 use serde_json::Value;
 
 use self::proxies::Proxies;
+use self::settle::settle;
+use self::traefik::Traefiks;
 use super::super::{Folder, amounts};
 use super::interpolation::Dotenv;
 use super::merged::Merged;
@@ -25,14 +33,21 @@ use super::service::Service;
 
 /// The error says why not everybody may get through.
 type Open = Result<(), String>;
+/// Each with the index of the service that it leads to.
+type Routes = Vec<(usize, Route)>;
 
 impl Route {
     fn new(port: Option<u16>, open: Open) -> Self {
-        Self { port, doubt: open.err() }
+        Self { port, doubt: open.err(), ..Self::default() }
+    }
+
+    /// The first doubt stays.
+    fn require(&mut self, open: Open) {
+        self.doubt = self.doubt.take().or(open.err());
     }
 
     fn and(self, other: Self) -> Self {
-        Self { port: self.port.or(other.port), doubt: self.doubt.or(other.doubt) }
+        Self { port: self.port.or(other.port), doubt: self.doubt.or(other.doubt), ..self }
     }
 }
 
@@ -55,7 +70,7 @@ fn is_forwarding_header(name: &str) -> bool {
 }
 
 /// Fails if a route has host names, and only a local network resolves each of them.
-fn for_public_names<'h>(hosts: impl Iterator<Item = &'h str>) -> Open {
+fn for_public_names<'h>(hosts: impl IntoIterator<Item = &'h str>) -> Open {
     let is_local = |host: &str| {
         let host = host.trim().to_ascii_lowercase();
         let last = host.rsplit('.').next().unwrap_or_default();
@@ -63,7 +78,7 @@ fn for_public_names<'h>(hosts: impl Iterator<Item = &'h str>) -> Open {
             || host.ends_with(".ts.net")
             || (host.parse::<IpAddr>().is_ok() && !ports::is_public_address(&host))
     };
-    match hosts.map(is_local).reduce(|all, next| all && next) {
+    match hosts.into_iter().map(is_local).reduce(|all, next| all && next) {
         Some(true) => Err("its route is only for host names of a local network".into()),
         _ => Ok(()),
     }
@@ -71,33 +86,77 @@ fn for_public_names<'h>(hosts: impl Iterator<Item = &'h str>) -> Open {
 
 /// Gives each service its routes.
 pub(super) fn assign(all: &mut [Service<'_>], files: &Merged<'_>, folder: &Folder<'_>, dotenv: &Dotenv) {
-    let proxies = Proxies::new(all, files, folder, dotenv);
-    let found = Vec::from_iter(all.iter().map(|service| of(service, &proxies)));
+    let found = asked(&Proxies::new(all, files, folder, dotenv));
     for (service, (route, proxied)) in all.iter_mut().zip(found) {
         (service.route, service.proxied) = (route, proxied);
     }
-    let configured = configured::routes(&Proxies::new(all, files, folder, dotenv));
-    for (index, route) in configured {
-        all[index].route.get_or_insert(route);
+    // A proxy with its own settings may itself be reached by one of those routes.
+    let configured = configured::all(&Proxies::new(all, files, folder, dotenv));
+    for one in configured {
+        all[one.proxy].proxied.is_replaced = one.is_replaced;
+        for (index, route) in one.routes {
+            if all[index].route.as_ref().is_none_or(|known| route.is_open_host() && !known.is_open_host()) {
+                all[index].route = Some(route.clone());
+            }
+            // `--service` chooses no proxy, so the edge takes over the routes of each.
+            if one.is_replaced || folder.service.is_some() {
+                all[index].proxied.routes.push(route);
+            }
+        }
     }
+    let proxies = Proxies::new(all, files, folder, dotenv);
+    let of_kept = |one: &Service<'_>| if one.proxied.is_replaced { Vec::new() } else { kept::losses(one, &proxies) };
+    let losses = Vec::from_iter(all.iter().map(of_kept));
+    all.iter_mut().zip(losses).for_each(|(service, losses)| service.proxied.losses.extend(losses));
 }
 
-fn of(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> (Option<Route>, Proxied) {
-    let keys = &service.keys;
-    let is_partial = keys.get("label_file").exists() || keys.get("extends").get("file").exists();
-    let whole = known(!is_partial, || "a label in another file".into());
-    let asked =
-        [traefik::route(service, proxies), caddy::route(service, proxies), nginx_proxy::route(service, proxies)];
-    let asked = asked.into_iter().flatten().reduce(Route::and).map(|route| route.and(Route::new(None, whole.clone())));
-    let labels =
-        whole.and_then(|()| traefik::middlewares(service, proxies)).and_then(|()| caddy::labels(service, proxies));
+/// What the labels, the variables and the template of each service ask for.
+fn asked(proxies: &Proxies<'_, '_>) -> Vec<(Option<Route>, Proxied)> {
+    let traefiks = Traefiks::new(proxies);
+    let (of_traefik, mut all) = (traefiks.routes(), Routes::new());
+    for (index, service) in proxies.all.iter().enumerate() {
+        let own = Vec::from_iter(of_traefik.iter().filter(|(target, _)| *target == index).map(|(_, it)| it.clone()));
+        let kinds = [own, caddy::routes(service, proxies), Vec::from_iter(nginx_proxy::route(service, proxies))];
+        // It is not known which kind of proxy runs, so each must have a way in.
+        let closed = kinds.iter().find(|routes| !routes.is_empty() && !routes.iter().any(Route::is_open));
+        let open = closed.and_then(|routes| routes[0].doubt.clone()).map_or_else(|| has_all_labels(service), Err);
+        for mut route in kinds.into_iter().flatten() {
+            route.require(open.clone());
+            all.push((index, route));
+        }
+    }
+    let mut routes = vec![Vec::new(); proxies.all.len()];
+    settle(all).into_iter().for_each(|(index, route)| routes[index].push(route));
+    let judged = |(service, routes): (&Service<'_>, Vec<Route>)| {
+        let is_caddy =
+            service.program().0 == caddy::LABEL_READER && caddy::has_stock_settings(service, proxies).is_ok();
+        of(service, routes, is_caddy || traefiks.reads_labels(service), proxies)
+    };
+    proxies.all.iter().zip(routes).map(judged).collect()
+}
+
+fn has_all_labels(service: &Service<'_>) -> Open {
+    known(!service.keys.get("label_file").exists(), || "a label in another file".into())
+}
+
+fn of(
+    service: &Service<'_>,
+    routes: Vec<Route>,
+    is_replaced: bool,
+    proxies: &Proxies<'_, '_>,
+) -> (Option<Route>, Proxied) {
+    let labels = has_all_labels(service)
+        .and_then(|()| traefik::middlewares(service, proxies))
+        .and_then(|()| caddy::labels(service, proxies));
     let declared = [coolify(service), dokploy(service, proxies.folder)].into_iter().flatten();
     let declared = declared.map(|route| route.and(Route::new(None, labels.clone())));
-    let route = declared.chain(asked.clone()).reduce(Route::and);
+    let best = routes.iter().min_by_key(|route| (!route.is_open_host(), !route.is_open()));
+    let route = declared.chain(best.cloned()).reduce(Route::and);
     // A template brings its files along, and its platform creates the missing folders.
     let is_template = coolify(service).is_some() || proxies.folder.is_file(&proxies.folder.beside("template.toml"));
-    let lost_rules = configured::lost_rules(service, proxies, is_template);
-    (route, Proxied { route: asked, template_doubt: labels.err(), lost_rules })
+    let lost_rules = configured::lost_rules(service, proxies, is_template).filter(|_| !is_replaced);
+    let losses = if is_replaced { traefik::other_protocols(service, proxies) } else { Vec::new() };
+    (route, Proxied { routes, template_doubt: labels.err(), lost_rules, is_replaced, losses })
 }
 
 fn for_all_paths(has_path: bool) -> Open {

@@ -1,103 +1,23 @@
+//! A team's own code: its builds, its processes and its variables.
+
+mod databases;
+mod development;
+
 use serde_json::{Value, json};
 
 use crate::import::Request;
-use crate::import::tests::{has, import, import_service, request, with};
+use crate::import::folder::relative;
+use crate::import::summary::RootNeed;
+use crate::import::tests::{has, import, import_service, lines, request, with};
 
-const SERVERS: &str = "
-  postgres: {image: 'postgres:17', container_name: pg, environment: {POSTGRES_PASSWORD: s3cr3t, POSTGRES_DB: shop}}
-  redis: {image: 'docker.io/valkey/valkey:8'}
-  minio: {image: quay.io/minio/minio}
-  mysql: {image: mysql}
-";
-
-/// What becomes of an app with these variables beside those servers.
-fn beside_servers(variables: &Value) -> (Value, String) {
-    import_service(
-        "web",
-        &[("compose.yaml", &format!("services:\n  web: {{build: ., environment: {variables}}}{SERVERS}"))],
-    )
-}
-
-#[test]
-fn an_address_of_a_server_keeps_its_form() {
-    let parts = "${DATABASE_USER}:${DATABASE_PASSWORD}@${DATABASE_HOST}:${DATABASE_PORT}/${DATABASE_NAME}";
-    for (value, want) in [
-        ("postgres://postgres:s3cr3t@postgres/shop?sslmode=disable", "${DATABASE_URL}"),
-        ("postgresql://${U}:${P}@pg:${N}/shop?pool=5", "${DATABASE_URL}?pool=5"),
-        ("postgresql+asyncpg://u:s3cr3t@postgres:5432/shop", &format!("postgresql+asyncpg://{parts}")),
-        (
-            "jdbc:postgresql://pg/shop?password=s3cr3t",
-            "jdbc:postgresql://${DATABASE_HOST}:${DATABASE_PORT}/${DATABASE_NAME}?password=${DATABASE_PASSWORD}",
-        ),
-        (
-            "Host=pg;User Id=u;Password=s3cr3t",
-            "Host=${DATABASE_HOST};User Id=${DATABASE_USER};Password=${DATABASE_PASSWORD}",
-        ),
-        ("pgsql:host=pg;dbname=shop", "pgsql:host=${DATABASE_HOST};dbname=${DATABASE_NAME}"),
-        ("redis://:s3cr3t@redis:6379/2", "${REDIS_URL}/2"),
-        ("redis:6379", "${REDIS_HOST}:${REDIS_PORT}"),
-        ("http://minio:9000/", "${BUCKET_ENDPOINT_URL}"),
-    ] {
-        assert_eq!(beside_servers(&json!({"ANY": value})).0["config"], json!({"ANY": {"from": want}}), "{value}");
-    }
-    for value in
-        ["minio:9000", "rediss://redis", "redis://a,redis://redis", "u:s3cr3t@tcp(mysql:3306)/x", "http://web:80"]
-    {
-        let (file, notes) = beside_servers(&json!({"ANY": value}));
-        assert_eq!(file["config"]["ANY"]["required"], true, "{value}");
-        has(&format!("{notes}{file}"), &["environment.ANY: ANY points at"]);
-    }
-}
-
-#[test]
-fn a_login_follows_its_host_and_a_driver_stays() {
-    let (file, notes) = beside_servers(&json!({
-        "DB_TYPE": "postgres", "DB_HOST": "postgres", "DB_PORT": 5432, "DB_USERNAME": "postgres", "DB_PASSWORD": "s3cr3t",
-        "DB_DATABASE": "other", "APP_NAME": "shop", "CACHE_DRIVER": "redis", "REDIS_HOST": "redis", "REDIS_DB": 1,
-        "COPY": "x-s3cr3t", "REPORTS": "postgres://postgres:123@example.com/x",
-    }));
-    assert_eq!(file["bindings"][0], json!({"kind": "Postgres", "name": "postgres", "prefix": "DB"}));
-    assert_eq!(
-        file["env"],
-        json!({"DB_TYPE": "postgres", "APP_NAME": "shop", "CACHE_DRIVER": "redis", "REDIS_DB": "1"})
-    );
-    let want = json!({"DB_USERNAME": {"from": "${DB_USER}"}, "DB_DATABASE": {"from": "${DB_NAME}"}, "REPORTS": {"required": true}});
-    assert_eq!(file["config"], want);
-    has(
-        &notes,
-        &["DB_DATABASE refers to a database", "change the app to read REDIS_PASSWORD", "COPY: this seems to contain"],
-    );
-}
-
-#[test]
-fn the_login_of_another_server_is_not_an_add_ons() {
-    let (file, _) = beside_servers(&json!({
-        "DB_HOST": "mysql", "DB_USER": "postgres", "DB_PORT": 3306, "DB_STATS_HOST": "pg",
-        "AWS_ENDPOINT_URL": "http://minio:9000", "AWS_DEFAULT_REGION": "us-east-1", "AWS_SES_REGION": "eu-west-1",
-    }));
-    assert_eq!(file["env"], json!({"DB_USER": "postgres", "DB_PORT": "3306", "AWS_SES_REGION": "eu-west-1"}));
-    assert_eq!(file["config"]["AWS_DEFAULT_REGION"]["from"], "${BUCKET_REGION}");
-
-    let text = "
-services:
-  cache: {image: redis}
-  queue: {image: redis}
-  web: {build: ., environment: {REDIS_CACHE_HOST: cache, REDIS_HOST: queue, REDIS_PASSWORD: s3cr3t}}
-";
-    let (file, notes) = import(&[("compose.yaml", text)]);
-    let want = json!([{"kind": "Redis", "name": "cache", "prefix": "REDIS_CACHE"}, {"kind": "Redis", "name": "queue"}]);
-    assert_eq!((&file["bindings"], &file["config"]), (&want, &Value::Null), "{notes}");
-}
-
-#[test]
-fn a_binding_hides_no_variable_that_must_differ_from_it() {
-    let (file, _) =
-        beside_servers(&json!({"DATABASE_URL": "postgis://u:s3cr3t@pg/shop", "REDIS_URL": "redis://redis/1"}));
-    assert_eq!(
-        (&file["bindings"][0]["prefix"], &file["bindings"][1]["prefix"]),
-        (&json!("POSTGRES"), &json!("REDIS_2"))
-    );
-    assert_eq!(file["config"]["REDIS_URL"]["from"], "${REDIS_2_URL}/1");
+/// The services are in flow style.
+fn repository(services: &str, files: &[(&str, &str)]) -> (Value, String) {
+    let text = format!("services: {{{services}}}");
+    let list =
+        |folder: &str| Vec::from_iter(files.iter().filter_map(|(path, _)| Some(relative(folder, path)?.to_owned())));
+    let request = Request { list: Some(&list), ..request() };
+    let imported = with(&request, &[&[("compose.yaml", text.as_str())], files].concat()).unwrap();
+    (bko_base::document::parse_value(&imported.text).unwrap(), lines(&imported))
 }
 
 #[test]
@@ -119,122 +39,8 @@ services:
         [("compose.yaml", file), ("compose.override.yaml", overriding), (".env", "D=3"), ("app.env", "A=0\nE=4")];
     let (file, _) = import(&files);
     assert_eq!(file["env"], json!({"A": "1", "B": "2", "D": "3", "E": "4"}));
-    let want = json!({"args": ["two", "$HOME"], "port": 81, "volumes": [{"name": "new", "path": "/data"}]});
+    let want = json!({"args": ["two", "$$HOME"], "port": 81, "hostNames": ["site"], "volumes": [{"name": "new", "path": "/data", "fill": true}]});
     assert_eq!(file["processes"], json!({"web": want}));
-}
-
-#[test]
-fn a_value_of_an_env_file_is_interpolated_unless_it_is_quoted() {
-    let text = "
-services:
-  web: {build: ., env_file: app.env, environment: {SITE: '${SITE}', FEED: '${FEED}', LOST: '${LOST}'}}
-";
-    let dotenv = "ZONE=${ZONE:-shop.example}\nSITE=https://$ZONE\nLOST=x$NONE\nTOKEN=s3cr3t-1\nFEED=/feed/$TOKEN";
-    let own = "Z=1\nLINK=$SITE/$Z\nFORMAT='${Z} $Z'\nPRICE=\"\\$Z\"\nOPEN=$NONE";
-    let (file, notes) = import(&[("compose.yaml", text), (".env", dotenv), ("app.env", own)]);
-    let want = json!({
-        "SITE": "https://shop.example", "Z": "1", "LINK": "https://shop.example/1", "FORMAT": "${Z} $Z", "PRICE": "$Z",
-    });
-    assert_eq!(file["env"], want, "{notes}");
-    assert_eq!(
-        (&file["config"]["LOST"]["required"], &file["config"]["OPEN"]["required"]),
-        (&json!(true), &json!(true))
-    );
-    has(&format!("{notes}{file}"), &["LOST in .env needs a variable", "environment.FEED: "]);
-}
-
-#[test]
-fn services_of_one_image_are_processes_and_others_are_apps() {
-    let text = "
-services:
-  proxy: {image: nginx, ports: ['80:80']}
-  front: {build: ./front, ports: ['3000:3000']}
-  jobs: {image: shop, command: work --token s3cr3t-x}
-  mail: {image: 'shop:latest', entrypoint: [/bin/sh, -c], command: [send], environment: {ROLE: mail}}
-  prepare: {build: {context: back/}, command: sh -c 'wait-for db:5432 && migrate'}
-  back:
-    build: ./back
-    image: shop
-    command: serve --port 8000
-    ports: ['8000:8000']
-    environment: {ROLE: web}
-    depends_on: {db: {condition: service_healthy}, prepare: {condition: service_completed_successfully}}
-  db: {build: ./db}
-";
-    let files = [("docker-compose.yml", text), ("db/Dockerfile", "FROM postgis/postgis:16 AS base\nFROM base\n")];
-    let (file, notes) = import_service("back", &files);
-    let want = json!({
-        "web": {"command": "serve --port 8000", "port": 8000},
-        "mail": {"command": ["sh", "-c", "send"]},
-        "release": {"command": "wait-for db:5432 && migrate"},
-    });
-    assert_eq!((&file["subPath"], &file["processes"]), (&json!("back"), &want));
-    has(
-        &notes,
-        &[
-            "proxy: the platform's edge proxy handles routing",
-            "rename the first shpyrd.yaml, and run `bko-install app init --service front`",
-            "jobs.command: this seems to contain a secret",
-            "mail.environment.ROLE: another process has a different ROLE",
-            "prepare.command: this refers to the host db",
-            "db.build: an add-on does not have the extensions",
-            "change the app to read DATABASE_URL",
-        ],
-    );
-    let front = with(&Request { service: Some("front"), ..request() }, &files).unwrap().text;
-    assert!(front.contains("subPath: front") && !front.contains("bindings"), "{front}");
-}
-
-#[test]
-fn a_file_of_servers_alone_gives_add_ons() {
-    let (file, _) = import(&[("compose.yml", "services: {db: {image: postgres}, ui: {image: adminer}}")]);
-    assert_eq!((&file["bindings"], &file["processes"]), (&json!([{"kind": "Postgres", "name": "db"}]), &Value::Null));
-    has(&with(&request(), &[("compose.yml", "web: {image: x}")]).err().unwrap(), &["the file has no `services`"]);
-}
-
-#[test]
-fn a_second_database_of_a_server_is_not_the_apps() {
-    let url = |database: &str| format!("postgres://u:s3cr3t@pg/{database}");
-    for (second, variables) in [
-        ("TEST_DATABASE_URL", json!({"TEST_DATABASE_URL": url("test"), "DATABASE_URL": url("shop")})),
-        ("TEST_DATABASE_URL", json!({"TEST_DATABASE_URL": url("test")})),
-        ("OLD_URL", json!({"OLD_URL": url("shop"), "DATABASE_URL": url("main")})),
-        ("STATS_URL", json!({"STATS_URL": url("stats"), "MAIN_URL": url("shop")})),
-        ("STATS_URL", json!({"STATS_URL": url("${DB}_stats"), "DATABASE_URL": url("${DB}")})),
-        ("LOG_DB_NAME", json!({"LOG_DB_HOST": "pg", "LOG_DB_NAME": "log", "DB_HOST": "pg", "DB_NAME": "shop"})),
-    ] {
-        let (file, notes) = beside_servers(&variables);
-        assert_eq!(file["config"][second]["required"], true, "{variables}");
-        has(&notes, &[&format!("{second} refers to a second database in postgres")]);
-        assert_eq!(notes.matches("a second database").count(), 1, "{notes}");
-    }
-    let (file, _) = beside_servers(&json!({"DATABASE_URL": url("main"), "DIRECT_URL": url("main")}));
-    assert_eq!(file["config"], json!({"DIRECT_URL": {"from": "${DATABASE_URL}"}}));
-}
-
-#[test]
-fn an_empty_secret_is_pointed_out_and_blocks_no_deploy() {
-    let text = "services: {web: {build: ., env_file: app.env, environment: {SECRET_KEY_BASE: '', TITLE: ''}}}";
-    let (file, notes) = import(&[("compose.yaml", text), ("app.env", "SMTP_PASSWORD=")]);
-    let env = json!({"SMTP_PASSWORD": "", "SECRET_KEY_BASE": "", "TITLE": ""});
-    assert_eq!((&file["env"], &file["config"]), (&env, &Value::Null));
-    has(&notes, &["SECRET_KEY_BASE is empty", "env_file: SMTP_PASSWORD is empty"]);
-    assert!(!notes.contains("TITLE"), "{notes}");
-}
-
-#[test]
-fn a_mount_that_is_left_out_says_what_is_lost() {
-    for (origin, mode, is_lost, can_copy) in [
-        ("image: shop", "rw", true, false),
-        ("image: shop", "ro", false, false),
-        ("build: .", "rw", true, true),
-        ("build: .", "ro", false, true),
-    ] {
-        let text = format!("services: {{web: {{{origin}, volumes: ['./public/system:/app/public/system:{mode}']}}}}");
-        let (_, notes) = import_service("web", &[("compose.yaml", &text)]);
-        has(&notes, &["volumes[0]: it is not mounted"]);
-        assert_eq!((notes.contains("lost on a restart"), notes.contains("copy")), (is_lost, can_copy), "{notes}");
-    }
 }
 
 #[test]
@@ -244,21 +50,200 @@ fn a_ports_protocol_may_be_in_capitals() {
 }
 
 #[test]
-fn a_no_break_space_in_a_command_is_pointed_out() {
-    let (_, notes) = import(&[("compose.yaml", "services: {web: {build: ., command: serve\u{a0}now}}")]);
-    has(&notes, &["web.command: this contains a no-break space, which does not separate words"]);
+fn one_image_is_the_apps_and_its_migration_is_the_release_command() {
+    let build = "build: {context: back, dockerfile: docker/App, target: run, args: [V=1]}, image: shop";
+    let (file, notes) = repository(
+        &format!(
+            "site: {{{build}, ports: ['80:8000'], depends_on: {{prepare: {{condition: service_completed_successfully}}}}}}, \
+             mail: {{image: 'shop:latest', command: [send], user: '33', working_dir: /srv}}, \
+             prepare: {{image: shop, command: [migrate], depends_on: [db]}}, db: {{image: memcached}}"
+        ),
+        &[],
+    );
+    let want = json!({"dockerfile": "docker/App", "target": "run", "env": {"V": "1"}});
+    assert_eq!((&file["subPath"], &file["build"]), (&json!("back"), &want), "{notes}");
+    let want = json!({
+        "web": {"port": 8000, "hostNames": ["site"]},
+        "mail": {"args": ["send"], "user": "33", "workingDir": "/srv"},
+        "release": {"args": ["migrate"], "after": ["db"]},
+        "db": {"image": "memcached"},
+    });
+    assert_eq!(file["processes"], want, "{notes}");
 }
 
 #[test]
-fn hosts_that_only_compose_has_are_named_in_a_check_and_in_a_list() {
+fn a_variable_stays_with_its_process_and_a_config_var_can_change_it() {
+    let (file, _) = repository(
+        "web: {build: ., environment: {LEVEL: info, ROLE: web, PORT: 3000, ZONE: '${ZONE:-eu}'}}, \
+         worker: {build: ., command: work, environment: {LEVEL: info, ROLE: worker, JOBS: 2, ZONE: '${ZONE:-eu}'}}",
+        &[],
+    );
+    assert_eq!(file["env"], json!({"LEVEL": "info", "ZONE": "eu"}));
+    assert_eq!(file["processes"]["web"], json!({"env": {"ROLE": "web"}, "port": 3000}));
+    assert_eq!(file["processes"]["worker"]["env"], json!({"ROLE": "worker", "JOBS": "${JOBS:-2}"}));
+}
+
+#[test]
+fn a_secret_of_own_code_is_not_copied_unless_another_service_has_it() {
+    let (file, notes) = repository(
+        "web: {build: ., environment: {SECRET_KEY: s3cr3t-a, STRIPE_TOKEN: s3cr3t-b, QUEUE_PASSWORD: shared}}, \
+         queue: {image: rabbitmq, environment: {RABBITMQ_DEFAULT_PASS: shared}}",
+        &[],
+    );
+    assert_eq!(file["config"], json!({"SECRET_KEY": {"generate": true}, "STRIPE_TOKEN": {"required": true}}));
+    assert_eq!(file["env"], json!({"QUEUE_PASSWORD": "shared"}));
+    has(&format!("{file}{notes}"), &["SECRET_KEY gets a new random value"]);
+}
+
+#[test]
+fn a_front_end_and_an_api_each_get_a_build_and_a_host() {
+    let services = "api: {build: api, ports: ['8000:8000'], environment: {ORIGIN: 'http://localhost:3000', ALLOWED_HOSTS: localhost}}, \
+                    client: {build: {context: client, args: {VITE_API: 'http://localhost:8000/api/v1'}}, ports: ['3000:80']}";
+    let (file, notes) = repository(services, &[("client/Dockerfile", "FROM nginx")]);
+    let (web, api) = (&file["processes"]["web"], &file["processes"]["api"]);
+    assert_eq!(web["build"], json!({"context": "client", "env": {"VITE_API": "/api/v1"}}), "{notes}");
+    assert_eq!((&web["port"], &web["user"], &file["build"]), (&json!(80), &json!("root"), &Value::Null));
+    assert_eq!((&api["build"], &api["sites"]), (&json!({"context": "api"}), &json!({"api": {"port": 8000}})));
+    assert_eq!(api["paths"], json!([{"path": "/api", "port": 8000}]));
+    assert_eq!(api["env"]["ORIGIN"], "${ORIGIN:-${SHPYRD_APP_URL}}");
+    assert_eq!(api["env"]["ALLOWED_HOSTS"], "${ALLOWED_HOSTS:-localhost,${SHPYRD_SITE_API_HOST},${SHPYRD_APP_HOST}}");
+
+    let text = format!("services: {{{}}}", services.replace("/api/v1", ""));
+    let summary = with(&request(), &[("compose.yaml", &text)]).unwrap().summary.unwrap();
+    has(&summary.unsupported.concat(), &["VITE_API points at your own machine"]);
+}
+
+#[test]
+fn php_behind_a_built_nginx_keeps_both_with_their_volume_and_names() {
     let text = "
 services:
-  site:
-    build: .
-    environment: {ALLOWED_HOSTS: 'localhost 127.0.0.1 [::1]'}
-    healthcheck: {test: [CMD, curl, -f, 'http://site:8000/up']}
+  php_app: {build: {context: .., dockerfile: docker/php}, volumes: ['files:/files']}
+  nginx: {build: {context: .., dockerfile: docker/nginx}, ports: ['80:80'], volumes: ['files:/files:ro']}
 ";
-    let (file, notes) = import(&[("compose.yaml", text)]);
-    assert_eq!(file["processes"]["web"]["healthCheck"], Value::Null);
-    has(&notes, &["healthcheck.test: this check refers to the host site", "ALLOWED_HOSTS points at your own machine"]);
+    let files = [
+        ("docker/compose.yaml", text),
+        ("docker/php", "FROM php:8-fpm\nCOPY . ."),
+        ("docker/nginx", "FROM nginx\nCOPY docker/site.conf /etc/nginx/conf.d/"),
+        ("docker/site.conf", "location / { fastcgi_pass php_app:9000; try_files $uri =404; }"),
+    ];
+    let imported = with(&Request { from: &["docker/compose.yaml".into()], ..request() }, &files).unwrap();
+    let file = bko_base::document::parse_value(&imported.text).unwrap();
+    let (web, php) = (&file["processes"]["web"], &file["processes"]["php-app"]);
+    assert_eq!(php["build"], json!({"context": ".", "dockerfile": "docker/php"}), "{file}");
+    assert_eq!((&php["port"], &php["volumes"][0]["name"]), (&json!(9000), &web["volumes"][0]["name"]));
+    let settings = files[3].1.replace("php_app", "php-app");
+    assert_eq!(web["files"], json!([{"path": "/etc/nginx/conf.d/site.conf", "content": settings}]));
+    let summary = imported.summary.unwrap();
+    assert_eq!((summary.whole, summary.root, summary.hosts.len()), (true, RootNeed::Yes, 1), "{summary:?}");
+}
+
+#[test]
+fn a_context_above_the_current_folder_is_built() {
+    let (file, _) = repository("web: {build: ../api}", &[("../api/Dockerfile", "FROM node\nEXPOSE 4000")]);
+    assert_eq!(file["processes"]["web"], json!({"build": {"context": "../api"}, "port": 4000}));
+    for build in
+        ["'https://example.org/a.git'", "{context: a, dockerfile: ../Dockerfile}", "{dockerfile_inline: FROM a}"]
+    {
+        let text = format!("services: {{web: {{image: a}}, other: {{build: {build}}}}}");
+        let imported = with(&request(), &[("compose.yaml", &text)]).unwrap();
+        assert!(!imported.summary.unwrap().whole && !imported.text.contains("other"), "{build}");
+    }
+}
+
+#[test]
+fn a_proxy_takes_the_name_web_if_its_settings_can_follow() {
+    let services = "web: {build: ., command: serve, expose: [8000]}, \
+                    nginx: {image: nginx, ports: ['80:80'], volumes: ['./site.conf:/etc/nginx/conf.d/site.conf:ro']}";
+    let settings = "upstream web { server web:8000; } server { location / { proxy_pass http://web; } }";
+    let (file, notes) = repository(services, &[("site.conf", settings)]);
+    assert_eq!(file["processes"]["web"]["files"][0]["content"], settings.replace("web", "web-app"), "{file}{notes}");
+    assert!(file["exposure"].is_null() && file["processes"]["web-app"]["args"] == json!(["serve"]), "{file}");
+}
+
+#[test]
+fn root_is_asked_for_only_where_the_dockerfile_suggests_it() {
+    for (dockerfile, want) in [
+        ("FROM node\nCMD node main.js", RootNeed::No),
+        ("FROM nginx\nUSER nginx", RootNeed::No),
+        ("FROM nginxinc/nginx-unprivileged", RootNeed::No),
+        ("FROM node AS build\nUSER node\nFROM nginx", RootNeed::Yes),
+        ("FROM php:8-apache", RootNeed::Yes),
+        ("FROM python\nEXPOSE 80", RootNeed::Yes),
+        ("FROM debian\nCMD [\"/usr/bin/supervisord\"]", RootNeed::Yes),
+        ("FROM bitnami/node\nUSER root", RootNeed::Yes),
+    ] {
+        let files = [("compose.yaml", "services: {web: {build: .}}"), ("Dockerfile", dockerfile)];
+        assert_eq!(with(&request(), &files).unwrap().summary.unwrap().root, want, "{dockerfile}");
+    }
+}
+
+#[test]
+fn service_chooses_one_image_with_its_databases() {
+    let text = "
+services:
+  front: {build: ./front, ports: ['3000:3000'], environment: {API: 'http://back:8000'}}
+  back: {build: ./back, ports: ['8000:8000'], environment: {DATABASE_URL: 'postgres://postgres@db/postgres'}}
+  jobs: {build: ./back, command: work}
+  db: {image: postgres}
+";
+    let names = |file: &Value| Vec::from_iter(file["processes"].as_object().unwrap().keys().cloned());
+    let (back, _) = import_service("back", &[("compose.yaml", text)]);
+    assert_eq!((names(&back), &back["bindings"][0]["name"]), (vec!["web".into(), "jobs".into()], &json!("db")));
+    let (front, notes) = import_service("front", &[("compose.yaml", text)]);
+    assert_eq!(
+        (names(&front), &front["subPath"], &front["bindings"]),
+        (vec!["web".into()], &json!("front"), &Value::Null)
+    );
+    has(&notes, &["services.back: --service does not choose", "API points at back"]);
+}
+
+#[test]
+fn a_file_of_servers_alone_gives_add_ons_to_the_code_in_the_folder() {
+    let (file, _) = repository("db: {image: postgres}, ui: {image: adminer, ports: ['80:8080']}", &[]);
+    assert_eq!(
+        (&file["bindings"], &file["processes"]),
+        (&json!([{"kind": "Postgres", "name": "db"}]), &json!({"web": {}}))
+    );
+    has(&with(&request(), &[("compose.yml", "web: {image: x}")]).err().unwrap(), &["the file has no `services`"]);
+}
+
+#[test]
+fn a_proxy_gets_the_mounted_code_from_each_new_image() {
+    let (file, notes) = repository(
+        "php: {build: app}, nginx: {image: nginx, ports: ['80:80'], volumes: ['./app:/var/www/html:ro']}",
+        &[("app/Dockerfile", "FROM php:8-fpm\nCOPY . ."), ("app/composer.json", "{}")],
+    );
+    let (web, copier) = (&file["processes"]["web"], &file["processes"]["php-files"]);
+    assert_eq!((&web["after"], &copier["once"]), (&json!(["php-files"]), &json!(true)), "{file}{notes}");
+    assert_eq!(web["volumes"], json!([{"name": "php-files", "path": "/var/www/html", "fill": false}]));
+    assert_eq!(copier["volumes"][0]["name"], "php-files");
+    has(copier["command"][2].as_str().unwrap(), &["cp -RPf /var/www/html/. /run/copy"]);
+}
+
+#[test]
+fn an_nginx_that_ends_tls_serves_plain_http_without_its_certificates() {
+    let text = "
+services:
+  api: {build: ., mem_limit: 0, cpus: 0}
+  nginx: {image: nginx, ports: ['80:80', '443:443'], volumes: ['./a.conf:/etc/nginx/conf.d/a.conf:ro', 'certs:/etc/letsencrypt:ro']}
+  certbot: {image: certbot/certbot, volumes: ['certs:/etc/letsencrypt']}
+";
+    let settings = "server { listen 80; return 301 https://$host; }\n\
+                    server { listen 443 ssl; ssl_certificate /etc/letsencrypt/a.pem; location / { proxy_pass http://api:8000; } }";
+    let imported = with(&request(), &[("compose.yaml", text), ("a.conf", settings)]).unwrap();
+    has(&imported.text, &["server { listen 80 default_server; location /"]);
+    assert!(!imported.text.contains("cert") && imported.summary.unwrap().whole, "{}", imported.text);
+}
+
+#[test]
+fn a_folder_that_an_image_declares_gets_a_volume_unless_it_has_code() {
+    let (file, _) = repository(
+        "web: {build: .}, db: {image: mongo, volumes: ['rows:/data/db']}, cache: {image: redis, tmpfs: /data}",
+        &[("Dockerfile", "FROM node\nCOPY . /app\nVOLUME [\"/app\", \"/files/\", \"/tmp\"]")],
+    );
+    let paths = |name: &str| {
+        let mounts = file["processes"][name]["volumes"].as_array().into_iter().flatten();
+        Vec::from_iter(mounts.filter_map(|mount| mount["path"].as_str())).join(" ")
+    };
+    assert_eq!(["web", "db", "cache"].map(paths), ["/files", "/data/db /data/configdb", ""]);
 }

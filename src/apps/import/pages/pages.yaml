@@ -8,21 +8,29 @@
   template: compose.html
   reads: {app: getAppOverview, vars: listConfigVars}
   action:
-    call: {operation: checkCompose, body: {compose: form.compose}}
+    call: {operation: checkCompose, body: {compose: form.compose, databases: query.databases or none}}
 
 - path: /apps/{project}/stack
   template: stack.html
   reads:
     app: getAppOverview
     vars: listConfigVars
-    of_template: {operation: checkTemplate, when: query.template, path: {name: query.template}}
-    of_file: {operation: checkCompose, when: form and form.compose, body: {compose: form.compose}}
+    of_template:
+      operation: checkTemplate
+      when: query.template
+      path: {name: query.template}
+      query: {databases: query.databases or none}
+    of_file:
+      operation: checkCompose
+      when: form and form.compose
+      body: {compose: form.compose, databases: query.databases or none}
   action:
     call:
       operation: deployStack
       body:
         compose: form.compose or none
         template: query.template or none
+        databases: query.databases or none
         digest: form.digest
         variables: form|prefixed('var-')
         note: form.note or none

@@ -8,9 +8,10 @@ use bko_apps_core::{settings_file, validate};
 use bko_base::printable;
 use serde_json::{Map, Value};
 
+use super::counts::Counts;
 use super::{Change, Edit, Plan};
 use crate::import::note::{Kind, Note};
-use crate::import::{Imported, Request, Summary, emit};
+use crate::import::{Imported, Request, Summary, account, emit};
 
 type Settings = Map<String, Value>;
 
@@ -20,6 +21,8 @@ struct Draft<'a> {
     settings: Settings,
     refused: Vec<(&'a Edit, String)>,
     notes: Vec<Note>,
+    /// Whether a try leaves out the variables that earlier tries have admitted. They are most of a large file.
+    is_brief: bool,
 }
 
 impl Edit {
@@ -52,7 +55,7 @@ impl Plan {
         let config = settings.get("config").and_then(Value::as_object).into_iter().flatten();
         let required = config.filter(|(_, var)| var["required"] == true && var["generate"] != true);
         let required: Vec<String> = required.map(|(name, _)| name.clone()).collect();
-        let stack = self.is_stack.then(|| (Value::Object(settings.clone()), self.is_whole(&settings)));
+        let stack = self.is_stack.then(|| Value::Object(settings.clone()));
         let mut text = format!("# Generated from {}.\n", printable::line(&self.files.join(" and "), 200));
         text.extend(
             self.image.iter().map(|image| format!("# Deploy it with `bko-install app deploy --image {image}`.\n")),
@@ -60,28 +63,25 @@ impl Plan {
         text += &self.text(settings);
 
         notes.extend(self.notes);
+        notes.extend(account::unclaimed(&self.parts, &notes));
         let mut said = BTreeSet::new();
         notes.retain(|note| said.insert(note.clone()));
         for note in &mut notes {
             note.advice = printable::line(&self.secrets.hide(&note.advice), 400);
         }
-        let summary = stack.map(|(settings, whole)| Summary::of(&settings, &required, &notes, whole));
+        let mut account = if stack.is_some() { account::entries(&self.parts, &notes) } else { Vec::new() };
+        let names = account.iter_mut().flat_map(|entry| [&mut entry.service, &mut entry.attribute, &mut entry.item]);
+        for name in names.flatten() {
+            // In a key such as `A=b`, a value has slipped in.
+            *name = printable::line(&self.secrets.hide(name.split_inclusive('=').next().unwrap_or_default()), 400);
+        }
+        let summary = stack.map(|settings| Summary {
+            databases: self.databases,
+            optional: self.optional,
+            ..Summary::of(&settings, &required, account)
+        });
         let Self { image, has_root: needs_root, .. } = self;
         Imported { name, text, read: Vec::new(), unread: Vec::new(), notes, required, image, needs_root, summary }
-    }
-
-    /// Whether the settings have every service, mount and public port.
-    fn is_whole(&self, settings: &Settings) -> bool {
-        let vital = ["image", "command", "args", "volumes", "files", "port", "sites", "publicPorts"];
-        let is_vital = |change: &&Change| {
-            change.path[0] == "bindings" || change.path.get(2).is_some_and(|key| vital.contains(&key.as_str()))
-        };
-        // A change that was admitted changes nothing when it is applied again.
-        let mut again = Value::Object(settings.clone());
-        let mut changes = self.edits.iter().flat_map(|edit| &edit.changes).filter(is_vital);
-        !self.has_loss
-            && changes.all(|change| change.apply(&mut again).is_some())
-            && again.as_object() == Some(settings)
     }
 
     fn settle(&self, notes: &mut Vec<Note>) -> Settings {
@@ -94,9 +94,10 @@ impl Plan {
         if !self.is_stack {
             edits.sort_by_key(|edit| edit.below(&["volumes"]).is_none());
         }
+        let mut counts = Counts::default();
+        edits.retain(|edit| counts.add(*edit).map_err(|why| notes.push(edit.origin.note(Kind::Left, &why))).is_ok());
         loop {
-            let mut draft = Draft::default();
-            self.admit(&mut draft, &edits);
+            let draft = self.draft(&edits);
             let broken = BTreeSet::from_iter(draft.refused.iter().filter_map(|(edit, _)| edit.defines()));
             let is_of_broken = |edit: &Edit| edit.below(&["processes"]).is_some_and(|name| broken.contains(name));
             let refused = draft.refused.iter().filter(|(edit, _)| broken.is_empty() || is_of_broken(edit));
@@ -122,24 +123,37 @@ impl Plan {
         Some(format!("{binding} gives {name}"))
     }
 
-    /// Halves the edits until it has found those that are at fault, since each try parses the whole file.
-    fn admit<'a>(&self, draft: &mut Draft<'a>, edits: &[&'a Edit]) {
-        match (self.with(draft.settings.clone(), edits), edits) {
-            (Ok(settings), _) => {
-                draft.settings = settings;
-                draft.notes.extend(edits.iter().filter_map(|edit| edit.note.clone()));
-            }
-            (Err(why), [] | [_]) => draft.refused.extend(edits.first().map(|edit| (*edit, why))),
-            (Err(_), _) => {
-                let (first, second) = edits.split_at(edits.len() / 2);
-                self.admit(draft, first);
-                self.admit(draft, second);
-            }
+    fn draft<'a>(&self, edits: &[&'a Edit]) -> Draft<'a> {
+        let mut draft = Draft { is_brief: true, ..Draft::default() };
+        // Only the whole file shows a fault of its variables together, such as their size.
+        if !self.admit(&mut draft, edits, false) && self.check(draft.settings.clone()).is_err() {
+            draft = Draft::default();
+            self.admit(&mut draft, edits, false);
         }
+        draft
     }
 
-    fn with(&self, settings: Settings, edits: &[&Edit]) -> Result<Settings, String> {
-        let mut all = Value::Object(settings);
+    /// Halves the edits until it has found those that are at fault, since each try parses the file. `has_fault` tells
+    /// that one of them is known to be. Returns whether all are admitted.
+    fn admit<'a>(&self, draft: &mut Draft<'a>, edits: &[&'a Edit], has_fault: bool) -> bool {
+        match ((!has_fault || edits.len() <= 1).then(|| self.with(draft, edits)), edits) {
+            (Some(Ok(settings)), _) => {
+                draft.settings = settings;
+                draft.notes.extend(edits.iter().filter_map(|edit| edit.note.clone()));
+                return true;
+            }
+            (Some(Err(why)), [] | [_]) => draft.refused.extend(edits.first().map(|edit| (*edit, why))),
+            _ => {
+                let (first, second) = edits.split_at(edits.len() / 2);
+                let is_in_second = self.admit(draft, first, false);
+                self.admit(draft, second, is_in_second);
+            }
+        }
+        false
+    }
+
+    fn with(&self, draft: &Draft<'_>, edits: &[&Edit]) -> Result<Settings, String> {
+        let mut all = Value::Object(draft.settings.clone());
         for change in edits.iter().flat_map(|edit| &edit.changes) {
             // The reader of a stack has replaced the secrets of env files, and the others are in the Compose file.
             if !self.is_stack && self.has_secret(&change.value) {
@@ -152,9 +166,12 @@ impl Plan {
             })?;
         }
         let settings = all.as_object_mut().map(std::mem::take).unwrap_or_default();
-        let file = settings_file::parse("", &self.text(settings.clone())).map_err(|fault| fault.message)?;
-        check(&file.settings)?;
+        self.check(if draft.is_brief { without_known(&settings, &draft.settings) } else { settings.clone() })?;
         Ok(settings)
+    }
+
+    fn check(&self, settings: Settings) -> Result<(), String> {
+        check(&settings_file::parse("", &self.text(settings)).map_err(|fault| fault.message)?.settings)
     }
 
     fn has_secret(&self, value: &Value) -> bool {
@@ -180,6 +197,20 @@ impl Plan {
         }
         emit::file(&settings, &descriptions)
     }
+}
+
+/// The settings without those variables of processes that `known` has too. The first of each process stays, since a
+/// process without any setting has another meaning.
+fn without_known(settings: &Settings, known: &Settings) -> Settings {
+    let mut brief = settings.clone();
+    let known = known.get("processes").unwrap_or(&Value::Null);
+    for (process, keys) in brief.get_mut("processes").and_then(Value::as_object_mut).into_iter().flatten() {
+        let (mut is_first, known) = (true, &known[process]["env"]);
+        if let Some(env) = keys.get_mut("env").and_then(Value::as_object_mut) {
+            env.retain(|name, _| std::mem::take(&mut is_first) || known.get(name).is_none());
+        }
+    }
+    brief
 }
 
 impl Change {

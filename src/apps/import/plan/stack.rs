@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Change, DEFAULT_VOLUME_SIZE, Edit, LONGEST_PROCESS, Plan, Volume, label_or, push, set};
 use crate::import::Node;
+use crate::import::account::Part;
 use crate::import::note::Kind;
 
 impl Plan {
@@ -13,6 +14,7 @@ impl Plan {
     }
 
     fn derive(&mut self, from: &Node<'_>, changes: Vec<Change>) {
+        from.claim();
         self.edits.push(Edit { origin: from.origin(), changes, note: None });
     }
 
@@ -46,10 +48,28 @@ impl Plan {
         self.derive(from, changes);
     }
 
-    /// Names a service, a mount or a public port that is not carried over.
+    /// Names a loss at a key. On a service that still runs, it does not concern the service's keys.
     pub(in crate::import) fn lose(&mut self, from: &Node<'_>, advice: &str) {
-        self.has_loss = true;
+        from.claim();
         self.say(from, Kind::Left, advice);
+    }
+
+    /// Whether [`Self::lose`] has named this key.
+    pub(in crate::import) fn has_loss_at(&self, from: &Node<'_>) -> bool {
+        let origin = from.origin();
+        self.notes.iter().any(|note| note.kind == Kind::Left && note.origin == origin)
+    }
+
+    /// Whether an add-on replaces this service.
+    pub(in crate::import) fn has_addon_for(&self, service: &Node<'_>) -> bool {
+        let origin = service.origin();
+        let mut own = self.edits.iter().filter(|edit| edit.origin == origin);
+        own.any(|edit| edit.changes.iter().any(|change| change.path[0] == "bindings"))
+    }
+
+    /// Adds parts of the project to its account.
+    pub(in crate::import) fn account_for(&mut self, parts: Vec<Part>) {
+        self.parts.extend(parts);
     }
 
     /// A name for a process or a site that is near to `wanted`, and that no other of its kind has.

@@ -20,7 +20,8 @@ fn the_published_service_is_the_app_and_another_stays_private() {
         let summary = chat.summary.unwrap();
         let public = Vec::from_iter(summary.hosts.iter().map(|host| summary.images[&host.process].as_str()));
         assert_eq!((public, chat.text.contains("exposure")), (vec!["chat"], false), "{keys}");
-        has(&with(&Request { service: Some("api"), ..request() }, &files).unwrap().text, &["exposure: internal"]);
+        let api = with(&Request { service: Some("api"), ..request() }, &files).unwrap().summary.unwrap();
+        assert!(api.images.contains_key("api") && api.hosts.is_empty(), "{keys}: {api:?}");
     }
 }
 
@@ -98,7 +99,6 @@ fn requests_go_to_the_port_that_speaks_http() {
         ("ports: [7000], environment: {LDAP_ADMIN_PORT: 7000}", Some(7000)),
         ("ports: ['5678:5678']", Some(5678)),
         ("labels: [traefik.tcp.services.ssh.loadbalancer.server.port=22]", None),
-        ("ports: ['22:22', '443:443']", None),
     ] {
         assert_eq!(
             compose(&format!("web: {{image: shop, {keys}}}")).0["processes"]["web"]["port"].as_u64(),
@@ -106,7 +106,11 @@ fn requests_go_to_the_port_that_speaks_http() {
             "{keys}"
         );
     }
-    has(&compose("web: {image: shop, ports: ['2222:22']}").1, &["ports[0]: port 22 is not served"]);
+    // Without a port for HTTP, no request reaches it, and its instances are checked on the first port.
+    let (file, _) = compose("web: {image: shop, ports: ['22:22', '443:443']}");
+    assert!(file["exposure"] == "internal" && file["processes"]["web"]["port"] == 22, "{file}");
+    let web = &compose("web: {image: shop, ports: ['2222:22']}").0["processes"]["web"];
+    assert_eq!(web["publicPorts"], serde_json::json!([{"port": 2222, "target": 22}]));
 }
 
 #[test]
@@ -130,10 +134,13 @@ fn an_unset_variable_before_a_port_may_be_an_address() {
 }
 
 #[test]
-fn other_files_in_compose_file_stop_the_import_unless_the_user_chooses() {
-    let files = |dotenv| [("compose.yaml", "services: {web: {image: a, ports: [80]}}"), (".env", dotenv)];
-    let both = files("COMPOSE_FILE=compose.yaml:compose.private.yaml");
-    has(&with(&request(), &both).err().unwrap(), &["COMPOSE_FILE", "--from"]);
-    assert!(with(&Request { from: &["compose.yaml".into()], ..request() }, &both).is_ok());
-    assert!(with(&request(), &files("COMPOSE_FILE=./compose.yaml")).is_ok());
+fn a_file_in_compose_file_that_closes_a_port_is_read() {
+    let files = [
+        ("compose.yaml", "services: {web: {image: a, ports: [80]}}"),
+        ("compose.private.yaml", "services: {web: {ports: !override ['127.0.0.1:80:80']}}"),
+        (".env", "COMPOSE_FILE=compose.yaml:compose.private.yaml"),
+    ];
+    let hosts = |request: &Request<'_>| with(request, &files).unwrap().summary.unwrap().hosts.len();
+    assert_eq!((hosts(&request()), hosts(&Request { from: &["compose.yaml".into()], ..request() })), (0, 1));
+    has(&with(&request(), &[files[0], files[2]]).err().unwrap(), &["COMPOSE_FILE", "does not exist", "--from"]);
 }

@@ -15,17 +15,18 @@ fn only_a_migration_that_runs_and_ends_is_the_release_command() {
         ("migrations", "command: go, scale: 2", Some("migrations")),
         ("immigration", "command: go", Some("immigration")),
         ("console", "command: go, restart: always", Some("console")),
-        ("migration", "command: up, deploy: {replicas: '${MIGRATE:-0}'}", None),
-        ("migration", "command: up, scale: 0", None),
+        ("migration", "command: up, deploy: {replicas: '${MIGRATE:-0}'}", Some("migration")),
+        ("migration", "command: up, scale: 0", Some("migration")),
         ("migration", "command: 'artisan migrate:fresh'", None),
         ("migration-api", "command: go, healthcheck: {test: 'curl localhost:81'}", Some("migration-api")),
         ("migrations", "command: sleep infinity", None),
         ("migrations", "command: [tail, -f, /dev/null]", None),
         ("migrate-down", "command: go", None),
     ] {
-        let (file, _) = compose(&format!("web: {{image: a}}, {name}: {{image: a, {keys}}}"));
+        let (file, _) = compose(&format!("web: {{build: .}}, {name}: {{build: ., {keys}}}"));
         let other = file["processes"].as_object().unwrap().keys().find(|process| *process != "web");
         assert_eq!(other.map(String::as_str), want, "{name}: {keys}");
+        assert_eq!(file["processes"]["migration"]["replicas"] == 0, want == Some("migration"), "{keys}");
     }
 }
 
@@ -39,9 +40,9 @@ fn a_login_or_the_hash_of_a_password_is_asked_for() {
         ("UPSTREAM", "Bearer s3cr3t99"),
         ("ADMIN_HASH", "$2y$10$s3cr3t"),
     ] {
-        let text = format!("services: {{web: {{image: a, environment: {{{name}: $VALUE}}}}}}");
+        let text = format!("services: {{web: {{image: a, environment: {{{name}: ${name}}}}}}}");
         for (file, notes) in [
-            import_service("web", &[("compose.yaml", &text), (".env", &format!("VALUE='{value}'"))]),
+            import_service("web", &[("compose.yaml", &text), (".env", &format!("{name}='{value}'"))]),
             import(&[("fly.toml", &format!("env = {{{name} = '{value}'}}"))]),
             app_json(&json!({"env": {name: value}})),
         ] {
@@ -58,18 +59,6 @@ fn values_that_come_from_an_env_file_are_named() {
     let text = "services: {web: {image: a, env_file: app.env, environment: [B=x$B, C, 'D=${D:-1}', E=1]}}";
     let (_, notes) = import_service("web", &[("compose.yaml", text), (".env", "B=1\nC=1"), ("app.env", "A=1")]);
     has(&notes, &["before you commit: A, B, C\n"]);
-}
-
-#[test]
-fn a_switch_gets_no_value_of_an_add_on() {
-    let (file, notes) = compose(
-        "minio: {image: minio/minio}, redis: {image: redis}, web: {image: a, environment: [\
-         'S3_ENDPOINT=http://minio:9000', S3_CREATE_BUCKET=true, S3_PUBLIC_BUCKET=0, S3_FILES_BUCKET=files, \
-         S3_LOGS_BUCKET=logs, REDIS_HOST=redis, REDIS_AUTH=yes]}",
-    );
-    assert_eq!(file["env"], json!({"S3_CREATE_BUCKET": "true", "S3_PUBLIC_BUCKET": "0", "REDIS_AUTH": "yes"}));
-    assert_eq!(file["config"]["S3_FILES_BUCKET"]["from"], "${BUCKET_BUCKET}");
-    has(&notes, &["these refer to different buckets"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{has, import};
+use super::{has, import, lines, request, with};
 
 #[test]
 fn an_unset_variable_does_not_vanish_from_a_command_or_a_check() {
@@ -18,8 +18,19 @@ services:
     let job = &file["processes"]["job"];
     assert_eq!(job["args"], json!(["serve", "--allow", "$(COMPOSE_ALLOWED)", "--site=$(SITE)", "--quiet"]));
     assert_eq!(job["healthCheck"]["command"], json!(["/bin/sh", "-c", "probe -u ''\"$${SITE}\"'' 1"]));
-    let want = json!({"SITE": "${SITE:-}", "MAIL_PASSWORD": "${MAIL_PASSWORD:-}", "COMPOSE_ALLOWED": "${ALLOWED}"});
+    let want = json!({"SITE": "${SITE:-}", "MAIL_PASSWORD": "${MAIL_PASSWORD-}", "DEBUG": "${DEBUG-}", "COMPOSE_ALLOWED": "${ALLOWED}"});
     assert_eq!(job["env"], want);
     assert_eq!(Vec::from_iter(file["config"].as_object().unwrap().keys()), ["ALLOWED"]);
-    has(&notes, &["FLAGS is not set, so it is left out", "MORE is not set", "DEBUG has no value"]);
+    has(&notes, &["FLAGS is not set, so it is left out", "MORE is not set"]);
+}
+
+#[test]
+fn the_review_asks_for_an_unset_variable_and_names_one_that_decides_a_port_or_a_mount() {
+    let keys = "environment: {A: $ADMIN_PASSWORD, B: '${B:-b}'}, ports: ['${OUTER}:1883'], volumes: ['${DATA}/db:/db']";
+    let imported =
+        with(&request(), &[("compose.yaml", &format!("services: {{job: {{image: job, {keys}}}}}"))]).unwrap();
+    has(&lines(&imported), &["ports[0]: OUTER is not set", "volumes[0]: DATA is not set"]);
+    let summary = imported.summary.unwrap();
+    assert_eq!(summary.optional, ["ADMIN_PASSWORD"]);
+    has(&summary.to_string(), &["May be set:    ADMIN_PASSWORD"]);
 }

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 
-use super::{compose, has, import};
+use super::{compose, has, import, request, with};
+use crate::import::summary::RootNeed;
 
 #[test]
 fn a_disk_in_renders_checkout_moves_with_the_app() {
@@ -35,31 +36,23 @@ fn a_disk_in_renders_checkout_moves_with_the_app() {
 fn a_service_that_needs_root_asks_for_it() {
     let render = "services: [{type: web, name: a, runtime: image, image: {url: a}, disk: {mountPath: /root/.a}}]";
     for (file, notes) in [
-        compose("web: {image: a, user: root}"),
-        compose("web: {build: ., user: '0:0'}"),
-        compose("web: {image: a, environment: [PUID=1000]}"),
-        compose("web: {image: lscr.io/linuxserver/a}"),
-        compose("web: {image: a, volumes: ['a:/root/.a']}"),
         import(&[("fly.toml", "build = {image = 'a'}\nmounts = {source = 'a', destination = '/root'}")]),
         import(&[("render.yaml", render)]),
     ] {
         assert_eq!(file["build"]["root"], true, "{file}");
         has(&notes, &["app allow-root"]);
     }
-    for keys in [
-        "build: ., volumes: ['a:/root/.a']",
-        "image: a, volumes: ['a:/rootfs']",
-        "image: a, user: '1000:0', environment: [PUID=1000]",
+    for (keys, want) in [
+        ("image: a, user: root", RootNeed::Yes),
+        ("build: ., user: '0:0'", RootNeed::Yes),
+        ("image: lscr.io/linuxserver/a", RootNeed::Yes),
+        ("image: a, environment: [PUID=1000]", RootNeed::Possible),
+        ("image: a, volumes: ['a:/root/.a']", RootNeed::Possible),
+        ("build: ., volumes: ['a:/root/.a']", RootNeed::No),
+        ("image: a, user: '1000:0', environment: [PUID=1000]", RootNeed::No),
     ] {
-        assert!(compose(&format!("web: {{{keys}}}")).0["build"].is_null(), "{keys}");
-    }
-}
-
-#[test]
-fn a_home_with_a_volume_stays_the_home_of_another_user() {
-    for keys in ["user: node", "environment: [PUID=1000]"] {
-        let (file, _) = compose(&format!("web: {{image: a, {keys}, volumes: ['a:/home/node/.a']}}"));
-        assert_eq!(file["env"]["HOME"], "/home/node", "{keys}");
+        let text = format!("services: {{web: {{{keys}}}}}");
+        assert_eq!(with(&request(), &[("compose.yaml", &text)]).unwrap().summary.unwrap().root, want, "{keys}");
     }
 }
 
@@ -89,10 +82,13 @@ fn different_sources_are_different_volumes() {
 #[test]
 fn add_ons_and_processes_with_similar_names_stay_apart() {
     let (file, _) = compose(
-        "web: {image: a}, a_b: {image: a, command: one}, a-b: {image: a, command: two}, \
-         my_db: {image: postgres}, my-db: {image: postgres}",
+        "web: {build: ., environment: {A: 'redis://my_db', B: 'redis://my-db'}}, a_b: {build: ., command: one}, \
+         a-b: {build: ., command: two}, my_db: {image: redis}, my-db: {image: redis}",
     );
-    assert_eq!(file["processes"], json!({"web": {}, "a-b": {"command": "one"}, "a-b-2": {"command": "two"}}));
+    assert_eq!(
+        [&file["processes"]["a-b"], &file["processes"]["a-b-2"]],
+        [&json!({"args": ["one"]}), &json!({"args": ["two"]})]
+    );
     assert_eq!([&file["bindings"][0]["name"], &file["bindings"][1]["name"]], ["my-db", "my-db-2"]);
 }
 
@@ -101,6 +97,10 @@ fn a_worker_keeps_the_volume_that_it_shares_with_web() {
     let service = |keys: &str| format!("{{build: ., {keys}, volumes: ['media:/media']}}");
     let (file, _) = compose(&format!("web: {}, worker: {}", service("ports: ['80:80']"), service("command: [work]")));
     for process in ["web", "worker"] {
-        assert_eq!(file["processes"][process]["volumes"], json!([{"name": "media", "path": "/media"}]), "{process}");
+        assert_eq!(
+            file["processes"][process]["volumes"],
+            json!([{"name": "media", "path": "/media", "fill": true}]),
+            "{process}"
+        );
     }
 }

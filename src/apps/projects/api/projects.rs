@@ -192,7 +192,19 @@ async fn sizes(call: Call) -> Outcome<Vec<Size>> {
 
 /// A kubeconfig could read all of the Build anyway.
 fn for_caller(call: &Call, build: Build) -> Build {
-    if signed_in(call).is_some() { shown_build(build) } else { build }
+    match signed_in(call) {
+        Some(_) if may_see_values(call) => shown_build(build),
+        Some(_) => without_arguments(shown_build(build)),
+        None => build,
+    }
+}
+
+/// For a viewer, as [`hide_values`]. The order and the settings of the source repeat the values.
+fn without_arguments(mut build: Build) -> Build {
+    let of_processes = build.spec.processes.images.iter_mut().flat_map(|image| &mut image.build.settings.env);
+    of_processes.chain(&mut build.spec.settings.env).for_each(|one| one.value.clear());
+    build.status.iter_mut().for_each(|status| (status.order, status.source_file) = (None, None));
+    build
 }
 
 /// The query of an archive's address may be a signature, which is not for a viewer. The order repeats the address.
@@ -227,6 +239,7 @@ pub(crate) fn may_see_values(call: &Call) -> bool {
 pub(crate) fn hide_values(release: &mut ReleaseSpec) {
     for process in release.processes.values_mut() {
         process.env.values_mut().for_each(String::clear);
+        process.build.iter_mut().flat_map(|build| &mut build.settings.env).for_each(|one| one.value.clear());
         process.files.iter_mut().for_each(|file| file.content.clear());
     }
 }
@@ -260,6 +273,20 @@ mod tests {
         build.status = bko_base::json::from_value(&json!({"order": url})).unwrap();
         let shown = json!(shown_build(build)).to_string();
         assert!(shown.contains("https://a.test/shop.tgz") && !shown.contains("canary"), "{shown}");
+    }
+
+    #[test]
+    fn a_viewer_gets_no_value_of_a_build_argument() {
+        let settings = json!({"env": [{"name": "TOKEN", "value": "canary"}]});
+        let (mut build, mut release) = (Build::default(), Release::default());
+        build.spec.settings = bko_base::json::from_value(&settings).unwrap();
+        let images = json!({"images": [{"processes": ["api"], "build": settings}]});
+        build.spec.processes = bko_base::json::from_value(&images).unwrap();
+        build.status = bko_base::json::from_value(&json!({"order": "canary", "sourceFile": "canary"})).unwrap();
+        release.spec.processes = bko_base::json::from_value(&json!({"api": {"build": settings}})).unwrap();
+        hide_values(&mut release.spec);
+        let shown = json!([without_arguments(build), release]).to_string();
+        assert!(shown.matches("TOKEN").count() == 3 && !shown.contains("canary"), "{shown}");
     }
 
     #[test]

@@ -76,16 +76,20 @@ fn with_short_digest(name: &str, reference: &str) -> String {
     }
 }
 
-/// The process types that have their own image, with that image as it is written and as it is pinned.
-fn process_images(release: &ReleaseSpec) -> impl Iterator<Item = (&str, &str, &str)> {
+/// The process types that have their own image, with that image as it is written and as it is pinned. A built one is
+/// called by its context.
+fn process_images(release: &ReleaseSpec) -> impl Iterator<Item = (&str, String, &str)> {
     release.processes.iter().filter_map(move |(name, process)| {
-        Some((name.as_str(), process.image.as_deref()?, release.image_of(name).reference.as_str()))
+        let built =
+            process.build.as_ref().map(|build| format!("built from {}", build.context.as_deref().unwrap_or(".")));
+        Some((name.as_str(), process.image.clone().or(built)?, release.image_of(name).reference.as_str()))
     })
 }
 
 /// The same as the text of a field, one on each line.
 pub(crate) fn process_image_names(release: &ReleaseSpec) -> Option<String> {
-    let line = |(name, written, pinned): (&str, &str, &str)| format!("{name}: {}", with_short_digest(written, pinned));
+    let line =
+        |(name, written, pinned): (&str, String, &str)| format!("{name}: {}", with_short_digest(&written, pinned));
     let lines = Vec::from_iter(process_images(release).map(line));
     (!lines.is_empty()).then(|| lines.join(&format!("\n{:11}", "")))
 }
@@ -143,6 +147,9 @@ pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         "domains": status.domains.iter().map(describe).collect::<Value>(),
         "sites": status.sites, "ports": status.ports,
     });
+    if !status.paths.is_empty() {
+        json["paths"] = json!(status.paths);
+    }
     for (name, written, pinned) in live.into_iter().flat_map(|live| process_images(&live.spec)) {
         json["images"][name] = json!({"image": written, "pinned": pinned});
     }
@@ -164,6 +171,7 @@ pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Hosts", (!troubles.is_empty()).then_some(troubles)),
         ("Visitors", info.maintenance.then(|| "see the maintenance page until you run `app maintenance off`".into())),
         ("Sites", crate::routing::cli::entrances::sites(status)),
+        ("Paths", crate::routing::cli::entrances::paths(status)),
         ("Ports", crate::routing::cli::entrances::ports(status)),
         ("URL", status.url.clone()),
     ]);
@@ -284,6 +292,8 @@ fn build_json(build: &Build) -> Value {
 
 fn build_row(build: &Build) -> [String; 7] {
     let status = build.status.clone().unwrap_or_default();
+    let count = status.images.len() + usize::from(!build.spec.processes.skips_app_image);
+    let several = (count > 1).then(|| format!("{count} images"));
     let took = status.started_at.zip(status.ended_at).map(|(from, to)| to.0.duration_since(from.0).as_secs());
     [
         build.spec.number.to_string(),
@@ -292,7 +302,7 @@ fn build_row(build: &Build) -> [String; 7] {
         format!("{}/{}", status.cached_steps, status.total_steps),
         cell(took.map(|seconds| format!("{seconds}s"))),
         age(original_creation(&build.metadata).as_ref()),
-        cell(status.failure.map(|failure| failure.reason).or(status.digest)),
+        cell(status.failure.map(|failure| failure.reason).or(several).or(status.digest)),
     ]
 }
 
@@ -306,6 +316,15 @@ pub(crate) async fn builds(cli: &Cli, number: Option<u32>) -> Outcome {
     let build = app.call(GET_BUILD, &[&number.to_string()]).send().await?;
     let status = build.status.clone().unwrap_or_default();
     let mut parts = vec![table::plain(HEAD, [build_row(&build)])];
+    if !status.images.is_empty() {
+        let of_app = status.digest.filter(|_| !build.spec.processes.skips_app_image);
+        let images = status.images.iter().map(|built| {
+            let digest = bko_apps_core::image_copy::digest(&built.image.reference);
+            [built.processes.join(", "), if built.reused { "no" } else { "yes" }.into(), cell(digest)]
+        });
+        let of_app = of_app.map(|digest| [bko_apps_core::job::APP_IMAGE.into(), "yes".into(), digest]);
+        parts.push(table::plain(["PROCESSES", "BUILT", "IMAGE"], images.chain(of_app)));
+    }
     if !status.steps.is_empty() {
         let steps = status.steps.into_iter().map(|step| {
             let cached = if step.cached { "yes" } else { "no" };

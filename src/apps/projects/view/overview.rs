@@ -1,6 +1,8 @@
 //! An app at a glance. Pure.
 
-use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, InstanceExit, Process, ScheduleStatus, VolumePhase};
+use bko_apps_core::api::{
+    Access, AppPhase, Autoscale, Git, InstanceExit, PathStatus, Process, ScheduleStatus, VolumePhase,
+};
 use bko_apps_core::preview;
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate::RELEASE;
@@ -35,6 +37,9 @@ pub(crate) struct Overview {
     access: Access,
     /// The hosts that it has beside the platform's own.
     domains: Vec<String>,
+    /// The paths of its hosts that lead to other processes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    paths: Vec<PathStatus>,
     maintenance: bool,
     /// The project whose pull request it shows, if it is a preview.
     preview_of: Option<String>,
@@ -89,6 +94,9 @@ struct ProcessSummary {
     /// Its own image, as it is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     image: Option<String>,
+    /// The folder that its own image is built from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    context: Option<String>,
     /// Whether it runs to its end once, instead of always.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     once: bool,
@@ -138,6 +146,7 @@ impl From<&Snapshot> for Overview {
             url: status.url.clone(),
             access: spec.access.unwrap_or_default(),
             domains: spec.domains.clone(),
+            paths: status.paths.clone(),
             maintenance: spec.maintenance,
             preview_of: preview::parent(&now.app.metadata).map(str::to_owned),
             is_deployed: spec.image.is_some() || spec.source.is_some() || spec.is_imageless(),
@@ -190,6 +199,7 @@ fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
             name: name.clone(),
             command: command(process),
             image: process.image.clone(),
+            context: process.build.as_ref().map(|build| build.context.clone().unwrap_or_else(|| ".".into())),
             once: process.once,
             size: process.size.clone(),
             has_default_size: has_default_size(now, release, name),

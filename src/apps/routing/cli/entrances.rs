@@ -1,4 +1,4 @@
-//! `app grant-port` and `app revoke-port`, and the lines of `app info` about sites and public ports. Shell.
+//! `app grant-port` and `app revoke-port`, and the lines of `app info` about sites, paths and public ports. Shell.
 
 use bko_api::Operation;
 use bko_apps_core::api::AppStatus;
@@ -42,6 +42,15 @@ pub(crate) fn sites(status: &AppStatus) -> Option<String> {
     field(status.sites.iter().map(|(name, site)| {
         let address = site.url.as_ref().map(|url| format!("{url} ({})", site.access.as_str()));
         format!("{name}: {}", Vec::from_iter(address.into_iter().chain(site.message.clone())).join("; "))
+    }))
+}
+
+/// One line for each path.
+pub(crate) fn paths(status: &AppStatus) -> Option<String> {
+    field(status.paths.iter().map(|one| {
+        let strip = if one.strip { ", without the prefix" } else { "" };
+        let why = one.message.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+        format!("{} to {}{strip}{why}", one.url.as_ref().unwrap_or(&one.path), one.process)
     }))
 }
 

@@ -2,6 +2,7 @@
   template: config.html
   reads: {app: getAppOverview, vars: listConfigVars}
 
+# Warnings keep the browser here, so that they are read.
 - path: /apps/{project}/config/set
   template: config-set.html
   reads: {app: getAppOverview, vars: listConfigVars}
@@ -9,7 +10,9 @@
     requires:
       give a name and a value: form.name and form.value is defined
     call: {operation: changeConfigVars, body: {set: "{form.name|trim: form.value}"}}
-    then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')
+    then: >-
+      none if answer.events|selectattr('warning')|list
+      else url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')
 
 - path: /apps/{project}/config/unset
   template: config-unset.html

@@ -61,7 +61,6 @@ services:
       POSTGRES_PASSWORD: ${DB_PASSWORD:-s3cr3t}
     volumes:
       - pgdata:/var/lib/postgresql/data
-      - ./docker/init.sql:/docker-entrypoint-initdb.d/init.sql
 
   redis:
     image: redis:7

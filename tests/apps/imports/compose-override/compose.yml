@@ -15,10 +15,10 @@ services:
       DB_USERNAME: tickets
       DB_PASSWORD: s3cr3t
       DB_DATABASE: tickets
-      AMQP_URL: amqp://guest:s3cr3t@broker
+      AMQP_URL: amqp://guest:guest@broker
       PAGE_SIZE: 20
     ports:
-      - "127.0.0.1:${API_PORT}:4000"
+      - "${API_PORT}:4000"
     networks: [private]
     mem_limit: 1g
 

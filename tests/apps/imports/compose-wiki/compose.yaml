@@ -2,16 +2,15 @@ name: handbook
 
 services:
   wiki:
-    image: docker.io/outlinewiki/outline:${WIKI_TAG:-0.82.0}
+    build: .
     ports:
       - target: 3000
         published: "8080"
         protocol: tcp
     user: "1001"
     environment:
-      - URL=http://localhost:8080
       - SECRET_KEY=${SECRET_KEY:?make one with openssl}
-      - UTILS_SECRET=s3cr3t-of-utils
+      - UTILS_SECRET=${UTILS_SECRET:?}
       - DATABASE_URL=postgres://wiki:s3cr3t@postgres/wiki?sslmode=disable
       - REDIS_URL=redis://cache:6379/0
       - FILE_STORAGE=s3
@@ -20,7 +19,7 @@ services:
       - AWS_S3_FORCE_PATH_STYLE=true
       - AWS_REGION=us-east-1
       - AWS_ACCESS_KEY_ID=wiki
-      - AWS_SECRET_ACCESS_KEY=s3cr3t-of-minio
+      - AWS_SECRET_ACCESS_KEY=${MINIO_PASSWORD:?}
       - SMTP_HOST=mail
       - SENTRY_DSN
     healthcheck:
@@ -43,7 +42,7 @@ services:
     command: server /data --console-address :9001
     environment:
       MINIO_ROOT_USER: wiki
-      MINIO_ROOT_PASSWORD: s3cr3t-of-minio
+      MINIO_ROOT_PASSWORD: ${MINIO_PASSWORD:?}
 
   make-bucket:
     image: minio/mc

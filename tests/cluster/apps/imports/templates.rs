@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use bko_base::{document, emit};
+use anyhow::{Result, ensure};
 use bko_testkit::pebble::Dns;
 use bko_testkit::{Cluster, ROOT};
 use futures::{StreamExt as _, stream};
@@ -59,7 +58,7 @@ async fn check_folder(cluster: &Cluster) -> Result<()> {
         }
     }
     let share = 100.0 * whole as f64 / templates.len() as f64;
-    eprintln!("{whole} of {} templates ({share:.1}%) keep every service, mount and public port", templates.len());
+    eprintln!("{whole} of {} templates ({share:.1}%) are whole", templates.len());
     ensure!(refused.is_empty(), "{}", refused.join("\n\n"));
     ensure!(chosen.is_some() || whole == templates.len(), "want all templates of {OWN} to be whole");
     Ok(())
@@ -103,18 +102,7 @@ fn copy(template: &Path) -> Result<PathBuf> {
 async fn deploy(checkout: &Checkout<'_>, name: &str, summary: &Value) -> Result<()> {
     let project = Project::named(checkout.cluster, name).await?;
     let image = stand_in(&project, "").await?;
-    let mut settings = document::parse_value(&checkout.text("shpyrd.yaml")).map_err(anyhow::Error::msg)?;
-    let mut is_built = false;
-    for process in settings["processes"].as_object_mut().context("it has no process")?.values_mut() {
-        let process = process.as_object_mut().context("a process is no mapping")?;
-        match process.get_mut("image") {
-            Some(own) => *own = image.as_str().into(),
-            None => is_built = true,
-        }
-        // The stand-in has no list of users in which a name could be found.
-        process.retain(|key, user| key != "user" || text(user).split(':').all(|id| id.parse::<u32>().is_ok()));
-    }
-    std::fs::write(checkout.folder.join("shpyrd.yaml"), emit::to_yaml(&settings))?;
+    let is_built = checkout.use_stand_in(&image)?;
 
     checkout.app("create").await?;
     checkout.app(&format!("allow-root --app {name}")).await?;

@@ -17,15 +17,18 @@ export default (tour) => ({
     await olga.check();
 
     const image = await new App(console, NAME).image("1");
-    const web = { image, user: "root", privileged: true, ports: ["8080:8080"], environment: { KEY: "${LICENCE:?}" } };
+    const environment = { KEY: "${LICENCE:?}", HELLO: "${GREETING}" };
+    const web = { image, user: "root", privileged: true, ports: ["8080:8080"], environment };
     const compose = `# </textarea>"<b>\nservices:\n  web: ${JSON.stringify(web)}\n`;
     await olga.submit("Review the deploy", { compose });
     mentions(await olga.text(), image, `${NAME}.apps.example`, "allow-root", "Not supported", "privileged");
     await olga.check();
-    await olga.submit("Deploy", { "var-LICENCE": HIDDEN });
+    await olga.submit("Deploy", { "var-LICENCE": HIDDEN, "var-GREETING": "hello" });
     assert.match(olga.page.url(), /\/changes\//);
     lacks("the page of the deploy", await olga.page.content(), HIDDEN);
-    assert.deepEqual((await console.admin(`GET /api/projects/${NAME}/secrets`)).names, ["LICENCE"]);
+    assert.deepEqual((await console.admin(`GET /api/projects/${NAME}/secrets`)).names, ["GREETING", "LICENCE"]);
+    await send(`/apps/${NAME}/config/set`, "Set config var", { name: "HELLO", value: "other" });
+    mentions(await olga.text(), "no process uses HELLO");
 
     await visit(`/apps/${NAME}/stack`, "Nothing is selected");
     await console.admin(`DELETE /api/projects/${NAME}?deleteData=true`);

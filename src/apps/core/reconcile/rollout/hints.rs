@@ -20,6 +20,13 @@ const NEEDS_ROOT: [&str; 7] = [
 ];
 /// A database or an SSH server that says no. Root would not help.
 const DENIED_ELSEWHERE: [&str; 3] = ["permission denied for ", "permission denied to ", "permission denied ("];
+/// What PostgreSQL says to a client that expects to own the whole server.
+const NEEDS_SUPERUSER: [&str; 4] = [
+    "permission denied to create role",
+    "permission denied to create database",
+    "must be superuser",
+    "no pg_hba.conf entry",
+];
 /// What the launcher of buildpacks says before the error of a program that it cannot start.
 pub(super) const LAUNCH_FAILED: &str = "failed to launch: path lookup: ";
 
@@ -138,6 +145,15 @@ pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
         hint
     } else if tail.contains("/8' does not appear to be an ipv4 or ipv6 address") {
         "gunicorn before 24.1 accepts no network in FORWARDED_ALLOW_IPS: upgrade it, or set that config var yourself"
+            .into()
+    } else if tail.contains("could not change permissions of directory") {
+        format!(
+            "PostgreSQL must own its data folder, and the top of a volume belongs to root: set PGDATA in \
+             processes.{name}.env to a folder within the volume, such as /var/lib/postgresql/data/pgdata"
+        )
+    } else if NEEDS_SUPERUSER.iter().any(|words| tail.contains(words)) {
+        "the login of a PostgreSQL add-on is no superuser, and has one database: if the app needs more, run the \
+         server as a process, as `bko-install app init --as-process SERVICE` does for a Compose file"
             .into()
     } else if code == Some(127) {
         not_found(name)

@@ -62,6 +62,7 @@ impl HostSet {
             settings,
             redirected: self.redirected(pass),
             backend: None,
+            paths: Vec::new(),
         }
     }
 

@@ -4,9 +4,9 @@ use bko_base::json;
 use bko_workload::live::{self, LiveExt as _};
 use serde_json::Value;
 
-use super::access;
 use super::host_set::HostSet;
 use super::hosts::Group;
+use super::{access, paths};
 use crate::api::{Access, Protocol, SiteStatus, label};
 use crate::config::RoutingMode;
 use crate::reconcile::context::{Pass, Step, ask};
@@ -107,6 +107,11 @@ impl SiteRoute {
         })
     }
 
+    /// Its name, if it leads somewhere.
+    pub(super) fn routed_name(&self) -> Option<&str> {
+        self.target.is_ok().then_some(self.name.as_str())
+    }
+
     pub(super) fn obstacle(&self) -> Option<String> {
         self.target.as_ref().err().map(|why| format!("the site {} has no route: {why}", self.name))
     }
@@ -129,6 +134,7 @@ impl SiteRoute {
         route.has_waking_check = has_waking_check;
         route.protocol = target.protocol;
         route.backend = service.and_then(|service| service.cluster_ip()).map(Backend::at);
+        route.paths = paths::at_edge(pass, Some(&self.name));
         // Only the instances of `web` have Services of their own.
         route.settings.affinity = false;
         route.objects()
@@ -139,13 +145,14 @@ impl SiteRoute {
         let Ok(target) = &self.target else { return Vec::new() };
         let metadata = render::labelled(pass.metadata(self.service_name()), label::ENTRANCE, "site");
         let entrance = Entrance { metadata, app: pass.name, process: &target.process };
-        let policy = entrance.site_policy(target.port, pass.config).filter(|_| pass.config.network_policy);
-        let mut objects = vec![json::to_value(&entrance.site_service(target.port, target.protocol))];
+        let policy = entrance.http_policy([target.port], pass.config).filter(|_| pass.config.network_policy);
+        let mut objects = vec![json::to_value(&entrance.http_service(Some(target.port), target.protocol))];
         objects.extend(policy.iter().map(json::to_value));
         let mut hosts = self.valid_hosts(pass);
         hosts.retain(|host| !self.taken.contains(host));
         if pass.config.routing.mode != RoutingMode::Edge && !hosts.is_empty() {
-            objects.push(render::route(&entrance.metadata, &hosts, &pass.config.routing));
+            let paths = paths::in_project(pass, Some(&self.name));
+            objects.push(render::route(&entrance.metadata, &hosts, &paths, &pass.config.routing));
         }
         objects
     }

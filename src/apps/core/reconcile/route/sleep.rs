@@ -13,7 +13,7 @@ use bko_workload::live::{self, LiveExt as _};
 use k8s_openapi::api::apps::v1::DeploymentStatus;
 use serde_json::Value;
 
-use super::web;
+use super::{paths, web};
 use crate::api::{self, Protocol};
 use crate::edge::SleepState::{self, Asleep, Awake, Drowsy, Waking};
 use crate::edge::{Traffic, annotation};
@@ -169,5 +169,7 @@ fn serves(pass: &mut Pass<'_>) -> bool {
     web::replicas(pass) != Some(0)
         && current_status(pass).is_some_and(|status| status.ready_replicas > Some(0))
         && web::is_ready(pass)
+        // Only in a preview do other processes sleep too.
+        && (pass.preview.is_none() || paths::are_ready(pass))
         && (web::protocol(pass) != Protocol::H2c || web::is_unchanged_for(pass, PROPAGATION))
 }

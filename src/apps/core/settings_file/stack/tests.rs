@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::{App, BuildSettings, Source};
+use crate::api::{App, BuildSettings, ProcessBuilds, Source};
 use crate::settings_file::source::SourceFile;
 use crate::settings_file::{apply, outline, parse};
 
@@ -114,7 +114,7 @@ fn a_scaled_process_does_not_outlive_its_image() {
 fn a_file_of_only_images_asks_for_no_build() {
     let is_built = |text: &str| {
         let file = SourceFile::new("", parse("f", text).unwrap()).unwrap();
-        file.is_built_by(&Source::default(), &BuildSettings::default())
+        file.is_built_by(&Source::default(), &BuildSettings::default(), &ProcessBuilds::default())
     };
     assert!(is_built("processes: {db: {image: mongo}, web: {}}"));
     assert!(!is_built("processes: {db: {image: mongo}}"));

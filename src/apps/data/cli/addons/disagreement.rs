@@ -38,7 +38,7 @@ fn warning(file: Option<&Settings>, order: &Order) -> Option<String> {
         )),
         Order::Replace { kind, name, .. } if !names(*kind, name) => Some(lacks(place, &format!("{kind} {name}"))),
         Order::Attach(kind, name, prefix) => {
-            let new = Binding { kind: kind.to_string(), name: name.clone(), prefix: prefix.clone() };
+            let new = Binding { kind: kind.to_string(), name: name.clone(), prefix: prefix.clone(), version: None };
             match listed.iter().find(|binding| binding.variables() == new.variables()) {
                 Some(same) if same.is_to(*kind, name) => None,
                 Some(other) => Some(format!(

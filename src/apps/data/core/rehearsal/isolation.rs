@@ -98,7 +98,7 @@ pub(super) fn closed(planner: &Planner<'_>, servers: &[Server<'_>]) -> Vec<(Stri
     // A host name of a stack needs the cluster's DNS, which is tried below. These addresses need none.
     for (name, process) in planner.live.iter().flat_map(|live| &live.spec.processes) {
         let service = named(planner.namespace(), &project::workload(&planner.rehearsal.spec.app, name));
-        let port = process.port.filter(|_| process.image.is_some()).and_then(|port| u16::try_from(port).ok());
+        let port = process.port.filter(|_| process.has_own_image()).and_then(|port| u16::try_from(port).ok());
         let port = port.map(|port| if name == WEB { 80 } else { port });
         all.extend(port.and_then(|port| address(service, port)).map(|real| (format!("the live process {name}"), real)));
     }

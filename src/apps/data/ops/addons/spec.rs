@@ -97,9 +97,10 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
     if !bindings.is_empty() {
         lifecycle::renew_roles(ctx).await;
     }
-    for (kind, name) in bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
+    for (kind, binding) in bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, binding))) {
+        let name = &binding.name;
         if find(ctx, kind.into(), name).await?.is_none() {
-            create(ctx, NewResource { kind, name: name.clone(), spec: kind.default_spec(), url: None }).await?;
+            create(ctx, NewResource { kind, name: name.clone(), spec: binding.new_spec(), url: None }).await?;
             let more = if kind == AddonKind::Redis { ", and with a persistent disk" } else { "" };
             ctx.emit(Event::Step(format!("Created {kind} {name} with the defaults{more}")));
         }

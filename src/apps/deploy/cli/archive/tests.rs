@@ -184,10 +184,12 @@ fn what_cannot_be_built_is_told_before_the_upload() {
         (json!({"build": {"builder": "b"}}), Some(""), "main.py"),
         (json!({}), Some("b"), "main.py"),
         (json!({}), None, "main.py"),
+        (json!({"build": {"strategy": "static"}}), Some(""), "main.py"),
     ] {
         let said = selected(on_disk(&root), spec, builder);
         assert!(said.starts_with(want), "{said}");
     }
+    assert_eq!(selected(on_disk(&folder(&[("index.html", "")])), json!({}), Some("")), "index.html");
     assert_eq!(selected(on_disk(&folder(&[])), json!({}), Some("b")), "NothingToBuild: the source has no files");
 }
 
@@ -200,4 +202,34 @@ fn a_procfile_is_checked_where_it_counts() {
     assert!(said("", json!({})).starts_with("InvalidProcfile: line 2 of the Procfile: expected TYPE: COMMAND"));
     assert_eq!(said("LABEL io.shpyrd.processes={}", json!({})), "Dockerfile Procfile");
     assert_eq!(said("", json!({"strategy": "buildpacks"})), "Dockerfile Procfile");
+}
+
+#[test]
+fn each_context_of_a_process_goes_along_with_its_own_dockerignore() {
+    let root = folder(&[
+        ("ops/shpyrd.yaml", ""),
+        ("ops/notes", ""),
+        ("blog/a.md", ""),
+        ("api/Dockerfile", ""),
+        ("api/.dockerignore", "*.md"),
+        ("api/a.md", ""),
+        ("api/a.py", ""),
+        ("web/Prod", ""),
+        ("web/.dockerignore", "*.py"),
+        ("web/a.md", ""),
+        ("web/a.py", ""),
+    ]);
+    let of = |web: Value| {
+        let processes = json!({"api": {"build": {"context": "../api"}}, "web": {"build": web}});
+        selected(on_disk(&root), json!({"source": {"subPath": "ops"}, "processes": processes}), None)
+    };
+    let kept = of(json!({"context": "../web", "dockerfile": "Prod"}));
+    let files = Vec::from_iter(kept.split(' ').filter(|path| path.trim_end_matches('/').contains('/'))).join(" ");
+    assert_eq!(files, "api/.dockerignore api/Dockerfile api/a.py ops/shpyrd.yaml web/.dockerignore web/Prod web/a.md");
+    assert!(
+        of(json!({"context": "../web", "dockerfile": "X"}))
+            .starts_with("NothingToBuild: web: the source has no file \"web/X\"")
+    );
+    assert!(of(json!({"context": "../wbe"})).starts_with("InvalidSource: web: \"wbe\" is not a folder"));
+    assert!(of(json!({"context": "../.."})).starts_with("InvalidSource: web: build.context"));
 }

@@ -1,6 +1,8 @@
-//! `build.context`: the folder above an app that is built with it. Reads folders, and runs `git`.
+//! `build.context`: the folders above an app that are built with it. Reads folders, and runs `git`.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
+
+use bko_apps_core::api::ProcessBuilds;
 
 use crate::deploy::cli::archive;
 use crate::deploy::cli::file::File;
@@ -31,6 +33,46 @@ impl Context {
         }
         let (prefix, app_path) = (archive::prefix(&folder).filter(|way| !way.is_empty()), way.to_string_lossy());
         Ok((!app_path.is_empty()).then(|| Self { app_path: app_path.into_owned(), prefix, folder: folder.clone() }))
+    }
+}
+
+/// The folder that holds all contexts, where that of a process is outside of the app's.
+#[derive(Debug, PartialEq)]
+pub(super) struct Top {
+    pub(super) folder: PathBuf,
+    /// The way from there to where the source would begin otherwise.
+    pub(super) way: String,
+}
+
+impl Top {
+    /// None if `context`, or else the deployed folder, holds them all.
+    pub(super) fn of(deployed: &Path, file: &File, context: Option<&Context>) -> Outcome<Option<Self>> {
+        let deployed = deployed.canonicalize()?;
+        let base = context.map_or(&deployed, |context| &context.folder);
+        let (app, mut folder) = (deployed.join(file.sub_path.as_deref().unwrap_or_default()), base.clone());
+        // An absolute one is refused with the other settings.
+        for image in
+            ProcessBuilds::of(&file.settings).images.iter().filter(|image| Path::new(image.context()).is_relative())
+        {
+            // A build resolves the way step by step, so the source must hold each folder on it.
+            let mut reached = PathBuf::new();
+            for part in app.join(image.context()).components() {
+                if part != Component::ParentDir {
+                    reached.push(part);
+                } else if reached.pop() && folder.starts_with(&reached) {
+                    folder.clone_from(&reached);
+                }
+            }
+            // A file that came with a clone must not upload what lies around the clone.
+            if let Some(why) = too_wide(&deployed, &folder, std::env::home_dir().as_deref()).filter(|_| folder != *base)
+            {
+                let (name, named) = (image.name(), image.context());
+                let failure = usage(format!("{}: processes.{name}.build.context: \"{named}\" {why}", file.place));
+                return Err(failure.hint("the path is relative to the folder that is deployed"));
+            }
+        }
+        let way = base.strip_prefix(&folder).unwrap_or(base).to_string_lossy().into_owned();
+        Ok((!way.is_empty()).then_some(Self { folder, way }))
     }
 }
 
@@ -69,6 +111,23 @@ mod tests {
         {
             assert!(of(context).unwrap_err().contains(want), "{context}");
         }
+    }
+
+    #[test]
+    fn the_source_begins_above_all_contexts_and_inside_the_repository() {
+        let root = tempfile::tempdir().unwrap();
+        let top = root.path().canonicalize().unwrap().join("shop");
+        let app = top.join("ops/prod");
+        std::fs::create_dir_all(&app).unwrap();
+        std::fs::create_dir(top.join(".git")).unwrap();
+        let of = |one: &str, other: &str| {
+            let text = format!("processes: {{a: {{build: {one}}}, b: {{build: {other}}}}}");
+            let found = Top::of(&app, &bko_apps_core::settings_file::parse("f", &text).unwrap(), None);
+            found.map(|found| found.map(|top| top.way)).map_err(|why| why.error.unwrap().to_string())
+        };
+        assert_eq!([of("web", "."), of("web", "../api")], [Ok(None), Ok(Some("prod".into()))]);
+        assert_eq!(of("../../web", ".."), Ok(Some("ops/prod".into())));
+        assert!(of(".", "../../../x").unwrap_err().contains("processes.b.build.context: \"../../../x\" is outside"));
     }
 
     #[test]

@@ -165,9 +165,9 @@ impl Progress {
 /// Whether a process keeps its instances from release `live` to `new`. Only a process with its own image can.
 fn keeps_instances(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
     let settings = |release: &ReleaseSpec| {
-        let mut process: Process = release.processes.get(name).filter(|process| process.image.is_some())?.clone();
+        let mut process: Process = release.processes.get(name).filter(|process| process.has_own_image())?.clone();
         // These are no part of an instance.
-        (process.replicas, process.autoscale) = (None, None);
+        (process.replicas, process.autoscale, process.build) = (None, None, None);
         process.after.clear();
         Some((process, release.resolved.get(name).and_then(|resolved| resolved.secret.clone())))
     };

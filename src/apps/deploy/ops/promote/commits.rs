@@ -5,7 +5,7 @@ use bko_base::printable;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::digest;
+use super::{digest, has_same_image};
 use crate::ops::context::{Context, Outcome};
 use crate::projects::ops::inspect;
 use crate::repositories::ops::credentials::Asker;
@@ -93,6 +93,12 @@ async fn compare(ctx: &Context, app: &App, base: &str, head: &str, asker: Asker)
     }))
 }
 
+/// One image may stay the same while others change.
+fn has_same_code(old: &ReleaseSpec, new: &ReleaseSpec) -> bool {
+    digest(old.app_image()) == digest(new.app_image())
+        && new.built_images().all(|(name, _)| has_same_image(old, new, name))
+}
+
 /// Walks back from release `next` until it meets `old`. `releases` has the newest first.
 fn released(releases: &[Release], old: Option<&ReleaseSpec>, mut next: u32) -> Commits {
     let (mut commits, mut is_forward) = (Vec::<Commit>::new(), None);
@@ -101,9 +107,7 @@ fn released(releases: &[Release], old: Option<&ReleaseSpec>, mut next: u32) -> C
         if spec.number > next || (spec.number < next && !was_live) {
             continue;
         }
-        if old.is_some_and(|old| {
-            digest(old.app_image()) == digest(spec.app_image()) || (hash(old).is_some() && hash(old) == hash(spec))
-        }) {
+        if old.is_some_and(|old| has_same_code(old, spec) || (hash(old).is_some() && hash(old) == hash(spec))) {
             is_forward = Some(true);
             break;
         }

@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use bko_apps_core::api::{App, Build, Release, Source};
+use bko_apps_core::promotion::Promotion;
 use bko_apps_core::{preview, project};
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
@@ -52,17 +53,20 @@ impl Named {
         self.by_namespace.entry(app.metadata.namespace.clone()).or_default().extend(ids.into_iter().flatten());
         let pinned = status.and_then(|status| status.image.as_ref()).map(|pinned| &pinned.image.reference);
         app.spec.image.iter().chain(pinned).for_each(|image| self.image(image));
+        Promotion::of(app).iter().flat_map(|promotion| promotion.built.values()).for_each(|image| self.image(image));
         app.spec.source.iter().for_each(|source| self.source(source));
     }
 
-    /// Adds a Build's source and image. Its App must be added first.
+    /// Adds a Build's source and images. Its App must be added first.
     pub fn build(&mut self, build: &Build) {
         self.source(&build.spec.source);
         if let Some(status) = &build.status {
-            let image = status.image.as_ref().map(|image| &image.reference);
-            status.digest.iter().chain(image).for_each(|image| self.image(image));
+            let images = status.all_images().map(|image| &image.reference);
+            status.digest.iter().chain(images).for_each(|image| self.image(image));
         }
         if !build.phase().has_ended() {
+            // It pushes none of the images that it reuses, so their age does not protect them.
+            build.spec.reusable.values().for_each(|digest| self.image(digest));
             self.building.extend(self.by_namespace.get(&build.metadata.namespace).into_iter().flatten().cloned());
         }
     }
@@ -116,6 +120,14 @@ mod tests {
         release.spec.resolved = bko_base::json::from_value(&resolved).unwrap();
         named.release(&release);
         assert_eq!(Vec::from_iter(&named.digests), ["a", "b"]);
+    }
+
+    #[test]
+    fn a_running_build_names_the_images_that_it_may_reuse() {
+        let (mut named, mut build) = (Named::default(), Build::default());
+        build.spec.reusable.insert("inputs".into(), "sha256:a".into());
+        named.build(&build);
+        assert_eq!(Vec::from_iter(&named.digests), ["a"]);
     }
 
     #[test]

@@ -5,9 +5,11 @@ use std::net::IpAddr;
 use super::super::exposure::{self, Reach};
 use super::super::service::Service;
 use super::super::{hosts, ports};
-use super::directives::{self, Syntax};
+use super::directives::{self, Directive, Syntax};
 use super::proxies::{Content, Placed, Proxies, is_in};
-use super::{Open, Route, caddy, known, nginx};
+use super::settle::settle;
+use super::traefik::{self, Traefiks};
+use super::{Route, Routes, caddy, kept, known, nginx};
 
 /// The folders from which nginx and Caddy read their settings.
 const SETTINGS: [&str; 3] = ["/etc/nginx", "/etc/caddy", "/docker-entrypoint.d"];
@@ -26,27 +28,60 @@ const COMMANDS: [&str; 4] = [
 const ADDRESS_RULES: [&str; 6] =
     [" remote_ip ", " client_ip ", "remote_ip:", "clientip(", "ipallowlist", "ipwhitelist"];
 
-/// The routes of the published proxies, each with the index of its service.
-pub(super) fn routes(proxies: &Proxies<'_, '_>) -> Vec<(usize, Route)> {
-    let (all, dotenv, mut routes) = (proxies.all, proxies.dotenv, Vec::new());
+/// A published proxy with its own settings.
+pub(super) struct Configured {
+    /// The index of its service.
+    pub(super) proxy: usize,
+    pub(super) routes: Routes,
+    pub(super) is_replaced: bool,
+}
+
+pub(super) fn all(proxies: &Proxies<'_, '_>) -> Vec<Configured> {
+    let (dotenv, traefiks, mut found) = (proxies.dotenv, Traefiks::new(proxies), Vec::new());
     let is_reached =
         |one: &Service<'_>| one.route.as_ref().map_or_else(|| ports::has_public(one, dotenv), Route::is_open);
-    for proxy in all.iter().filter(|one| one.is_proxy() && one.is_started(None, dotenv) && is_reached(one)) {
-        let text = words(proxy, proxies);
-        let named = hosts::in_text(&text);
-        let targets =
-            Vec::from_iter(all.iter().enumerate().filter(|(_, one)| !one.is_proxy() && one.answers_to(&named)));
-        let open = match targets.len() {
-            0 => continue,
-            1 => forwards_everything(proxy, proxies),
-            _ => Err(format!("{} has several targets, so each may get only some requests", proxy.name)),
-        };
-        for (index, target) in targets.into_iter().filter(|(_, one)| exposure::reach(one, dotenv) > Reach::Published) {
-            let port = target.hosts.iter().find_map(|host| hosts::port_after(&text, host));
-            routes.push((index, Route::new(port, open.clone())));
+    for (index, proxy) in proxies.all.iter().enumerate() {
+        if !proxy.is_proxy() || proxy.proxied.is_replaced || !proxy.is_started(None, dotenv) || !is_reached(proxy) {
+            continue;
         }
+        let read =
+            if proxy.program().0 == traefik::PROGRAM { traefiks.file_routes(index) } else { read(proxy, proxies) };
+        let mut routes = read.map_or_else(|why| named_routes(proxy, proxies, Err(why)), settle);
+        let is_replaced = is_replaceable(proxy, &routes, proxies);
+        // What a proxy that stays does for a service with its own public port changes nothing.
+        routes.retain(|(target, _)| is_replaced || exposure::reach(&proxies.all[*target], dotenv) > Reach::Published);
+        found.push(Configured { proxy: index, routes, is_replaced });
     }
-    routes
+    found
+}
+
+/// Whether the edge can do all that matters of it. One that ends TLS cannot stay, so it may lose its extras.
+fn is_replaceable(proxy: &Service<'_>, routes: &Routes, proxies: &Proxies<'_, '_>) -> bool {
+    let is_called = |other: &Service<'_>| {
+        let mut entries = other.environment.entries.iter();
+        other.name != proxy.name
+            && entries.any(|(name, it)| proxy.answers_to(&hosts::in_variable(name, &it.value.template)))
+    };
+    [traefik::PROGRAM, "caddy"].contains(&proxy.program().0)
+        && proxy.route.is_none()
+        && proxy.proxied.lost_rules.is_none()
+        && !routes.is_empty()
+        && routes.iter().all(|(_, route)| route.is_open())
+        && (routes.iter().all(|(_, route)| route.extras.is_empty()) || kept::has_tls(proxy, proxies))
+        && !proxies.all.iter().any(is_called)
+}
+
+/// A route to each service that a proxy's settings name. They can be open only if that is one.
+fn named_routes(proxy: &Service<'_>, proxies: &Proxies<'_, '_>, mut open: Result<(), String>) -> Routes {
+    let text = words(proxy, proxies);
+    let named = hosts::in_text(&text);
+    let targets = proxies.all.iter().enumerate().filter(|(_, one)| !one.is_proxy() && one.answers_to(&named));
+    let targets = Vec::from_iter(targets);
+    if targets.len() > 1 {
+        open = Err(format!("{} has several targets, so each may get only some requests", proxy.name));
+    }
+    let port = |target: &Service<'_>| target.hosts.iter().find_map(|host| hosts::port_after(&text, host));
+    targets.into_iter().map(|(index, target)| (index, Route::new(port(target), open.clone()))).collect()
 }
 
 /// Why a proxy that keeps running would admit visitors whom it has turned away so far.
@@ -102,7 +137,7 @@ fn any_text(placed: &Placed, proxies: &Proxies<'_, '_>) -> Option<String> {
 }
 
 /// The words of a proxy's command and files, in lower case and without comments.
-fn words(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> String {
+pub(super) fn words(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> String {
     let placed = proxies.placed(proxy);
     let read = |one: &Placed| if is_settings(one) { one.text(proxies.folder) } else { any_text(one, proxies) };
     let mut texts = Vec::from_iter(placed.iter().filter_map(read));
@@ -115,12 +150,20 @@ fn is_settings(placed: &Placed) -> bool {
     SETTINGS.iter().any(|folder| placed.is_in(folder)) && SETTINGS_ENDS.iter().any(|end| placed.target.ends_with(end))
 }
 
-fn forwards_everything(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Open {
+/// The Caddyfile that is placed in a service, if it can be read.
+pub(super) fn caddyfile(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<Vec<Directive>> {
+    let file = proxies.placed(proxy).into_iter().rfind(|one| one.target.ends_with("/Caddyfile"))?;
+    directives::parse(&caddy::expanded(&file.text(proxies.folder)?, proxy), Syntax::Caddy)
+}
+
+/// The routes of an nginx or a Caddy. Fails unless all its settings are here, and only pass requests on.
+fn read(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Result<Routes, String> {
+    let unknown = |what: &str| format!("the {what} of {} may keep some visitors out", proxy.name);
     let command = proxies.command(proxy);
     let mut texts = match command.as_ref().map(|words| Vec::from_iter(words.iter().map(String::as_str))).as_deref() {
         Some(["caddy", "reverse-proxy", "--from", from, "--to", to]) => vec![format!("{from}\nreverse_proxy {to}")],
         Some(words) if COMMANDS.contains(&words.join(" ").as_str()) => Vec::new(),
-        _ => return known(false, || format!("the command of {}", proxy.name)),
+        _ => return Err(unknown("command")),
     };
     for placed in proxies.placed(proxy) {
         known(!hides_settings(&placed), || format!("what {} has at {}", proxy.name, placed.target))?;
@@ -132,10 +175,11 @@ fn forwards_everything(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Open {
         });
     }
     let text = texts.join("\n");
-    let syntax = if text.contains("proxy_pass") { Syntax::Nginx } else { Syntax::Caddy };
-    match directives::parse(&text, syntax) {
-        Some(all) if syntax == Syntax::Nginx => nginx::forwards_everything(&all, proxy, proxies),
-        Some(all) if text.contains("reverse_proxy") => caddy::forwards_everything(all, proxy, proxies),
-        _ => known(false, || format!("the configuration of {}", proxy.name)),
+    if text.contains("proxy_pass") {
+        let all = directives::parse(&text, Syntax::Nginx).ok_or_else(|| unknown("configuration"))?;
+        return Ok(named_routes(proxy, proxies, nginx::forwards_everything(&all, proxy, proxies)));
     }
+    let all =
+        directives::parse(&caddy::expanded(&text, proxy), Syntax::Caddy).filter(|_| text.contains("reverse_proxy"));
+    caddy::file_routes(all.ok_or_else(|| unknown("configuration"))?, proxy, proxies)
 }

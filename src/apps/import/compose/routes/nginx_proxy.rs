@@ -1,6 +1,7 @@
 //! The route that nginx-proxy makes of variables such as `VIRTUAL_HOST`. Pure.
 
 use super::super::ports;
+use super::super::route::Address;
 use super::super::service::Service;
 use super::proxies::{Content, Placed, Proxies};
 use super::{Open, Route, is_among, known};
@@ -23,7 +24,8 @@ pub(super) fn route(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<
         super::for_public_names(variable("VIRTUAL_HOST").into_iter().flat_map(|hosts| hosts.split(',')))?;
         proxies.running("nginx-proxy", service)?.into_iter().try_for_each(|proxy| is_open(proxy, proxies))
     });
-    Some(Route::new(variable("VIRTUAL_PORT").and_then(amounts::port), open))
+    let address = Address { name: variable("VIRTUAL_HOST").map(str::to_lowercase), port: None };
+    Some(Route { address, ..Route::new(variable("VIRTUAL_PORT").and_then(amounts::port), open) })
 }
 
 fn settings(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Open {
@@ -32,7 +34,7 @@ fn settings(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Open {
         let is_harmless = match (name.as_str(), entry.value.template.as_str()) {
             ("VIRTUAL_HOST" | "VIRTUAL_PORT" | "VIRTUAL_ENV", _)
             | ("VIRTUAL_PATH" | "VIRTUAL_DEST", "/")
-            | ("VIRTUAL_PROTO", "http" | "https")
+            | ("VIRTUAL_PROTO", "http")
             | ("NETWORK_ACCESS", "external")
             | (_, "") => true,
             ("NETWORK_ACCESS" | "EXTERNAL_HTTP_PORT" | "EXTERNAL_HTTPS_PORT", _) => false,

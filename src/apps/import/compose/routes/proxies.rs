@@ -1,17 +1,22 @@
 //! What the judges of routes ask about the services of a file: labels, commands, files, ports and networks. Pure.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use bko_apps_core::settings_file::source::join;
 use serde_json::Value;
 
 use super::super::interpolation::Dotenv;
 use super::super::merged::Merged;
 use super::super::service::{Origin, Service};
 use super::super::{ports, volumes};
-use super::{Open, known};
+use super::{Open, caddy, known, traefik};
 use crate::import::Folder;
 
-/// Names and values, in lower case.
+/// The folders of settings that the stock images have.
+const FOLDERS: [&str; 3] = ["/etc/caddy", "/etc/nginx", "/etc/nginx/conf.d"];
+
+/// Names and values, in lower case. A value that may have a path keeps its case.
 pub(super) type Labels = BTreeMap<String, String>;
 
 pub(super) struct Proxies<'s, 'a> {
@@ -20,6 +25,10 @@ pub(super) struct Proxies<'s, 'a> {
     pub(super) dotenv: &'s Dotenv,
     files: &'s Merged<'a>,
     labels: BTreeMap<&'s str, Labels>,
+    /// What the file provider of each Traefik says, in the form of labels.
+    file_labels: BTreeMap<&'s str, Result<Labels, String>>,
+    /// The positions of the services that may be a proxy under another name.
+    unknown: OnceCell<Vec<usize>>,
 }
 
 /// Something that a mount, a config or a Dockerfile puts into a container.
@@ -60,8 +69,30 @@ pub(super) fn is_in(path: &str, folder: &str) -> bool {
 
 fn labels_of(service: &Service<'_>, dotenv: &Dotenv) -> Labels {
     let pairs = [service.keys.get("labels").pairs(), service.keys.get("deploy").get("labels").pairs()].concat();
-    let expanded = |text: &str| dotenv.expand(text).template.trim().to_lowercase();
-    pairs.into_iter().map(|(name, _, value)| (expanded(&name), expanded(&value.unwrap_or_default()))).collect()
+    let expanded = |text: &str| dotenv.expand(text).template.trim().to_owned();
+    pairs.into_iter().map(|(name, _, value)| label(&expanded(&name), expanded(&value.unwrap_or_default()))).collect()
+}
+
+/// Whether a Dockerfile makes this folder, or one below it.
+fn is_made(dockerfile: &str, folder: &str) -> bool {
+    let commands = dockerfile.split(['\n', '&', ';']).filter(|command| command.contains("mkdir"));
+    commands.flat_map(str::split_whitespace).any(|word| is_in(word, folder))
+}
+
+/// An entry of [`Labels`].
+pub(super) fn label(name: &str, value: String) -> (String, String) {
+    let name = name.to_lowercase();
+    let has_path = name.ends_with(".rule") || name.ends_with(".prefixes") || caddy::site_of(&name).is_some();
+    let value = if has_path { value } else { value.to_lowercase() };
+    (name, value)
+}
+
+/// Whether a step of a Dockerfile only makes or deletes empty files and folders, or sets their modes.
+fn writes_no_content(line: &str) -> bool {
+    let commands = line.trim_start().get("RUN".len()..).unwrap_or_default().split(['&', ';']);
+    let mut programs = commands.filter_map(|command| command.split_whitespace().next());
+    !line.contains(['>', '|', '`', '$'])
+        && programs.all(|program| ["rm", "mkdir", "touch", "chmod", "chown"].contains(&program))
 }
 
 impl<'s, 'a> Proxies<'s, 'a> {
@@ -72,7 +103,16 @@ impl<'s, 'a> Proxies<'s, 'a> {
         dotenv: &'s Dotenv,
     ) -> Self {
         let labels = all.iter().map(|service| (service.name.as_str(), labels_of(service, dotenv))).collect();
-        Self { all, folder, dotenv, files, labels }
+        let mut proxies =
+            Self { all, folder, dotenv, files, labels, file_labels: BTreeMap::new(), unknown: OnceCell::new() };
+        let traefiks = all.iter().filter(|one| one.program().0 == traefik::PROGRAM);
+        let read = traefiks.map(|proxy| (proxy.name.as_str(), traefik::file::labels(proxy, &proxies))).collect();
+        proxies.file_labels = read;
+        proxies
+    }
+
+    pub(super) fn file_labels(&self, proxy: &Service<'_>) -> Option<&Result<Labels, String>> {
+        self.file_labels.get(proxy.name.as_str())
     }
 
     pub(super) fn labels(&self, service: &Service<'_>) -> &Labels {
@@ -80,7 +120,7 @@ impl<'s, 'a> Proxies<'s, 'a> {
     }
 
     pub(super) fn all_labels(&self) -> impl Iterator<Item = &Labels> {
-        self.labels.values()
+        self.labels.values().chain(self.file_labels.values().flatten())
     }
 
     /// The services that run this program for `service`. Without one, the proxy runs elsewhere on the host.
@@ -89,20 +129,23 @@ impl<'s, 'a> Proxies<'s, 'a> {
         if found.iter().any(|one| one.is_started(None, self.dotenv)) {
             found.retain(|one| one.is_started(None, self.dotenv));
         }
-        if found.is_empty() {
-            known(!self.files.get("include").exists(), || "a proxy in an included file".into())?;
-            if let Some(other) = self.all.iter().find(|one| one.name != service.name && self.may_be_proxy(one)) {
-                return Err(format!("it is unknown which visitors {} admits", other.name));
-            }
+        if found.is_empty()
+            && let Some(other) = self.unknown().find(|one| one.name != service.name)
+        {
+            return Err(format!("it is unknown which visitors {} admits", other.name));
         }
         for proxy in &found {
-            let is_whole = !proxy.environment.lacks_file && !proxy.keys.get("extends").get("file").exists();
-            known(is_whole, || format!("a setting of {} in another file", proxy.name))?;
+            known(!proxy.environment.lacks_file, || format!("a setting of {} in another file", proxy.name))?;
             if !proxy.is_on_host_network() && !proxy.networks().iter().any(|name| service.networks().contains(name)) {
                 return Err(format!("it shares no network with {}", proxy.name));
             }
         }
         Ok(found)
+    }
+
+    fn unknown(&self) -> impl Iterator<Item = &Service<'a>> {
+        let find = || Vec::from_iter((0..self.all.len()).filter(|at| self.may_be_proxy(&self.all[*at])));
+        self.unknown.get_or_init(find).iter().map(|at| &self.all[*at])
     }
 
     /// Whether it may be a proxy that reads labels, under an image of another name.
@@ -117,8 +160,9 @@ impl<'s, 'a> Proxies<'s, 'a> {
 
     /// Fails unless anybody reaches one of these ports of a proxy.
     pub(super) fn publishes(&self, proxy: &Service<'_>, wanted: &[u16]) -> Open {
-        let is_routed =
-            |port: u16| proxy.route.as_ref().is_some_and(|route| route.is_open() && route.port.unwrap_or(80) == port);
+        let is_routed = |port: u16| {
+            proxy.route.as_ref().is_some_and(|route| route.is_open_host() && route.port.unwrap_or(80) == port)
+        };
         if wanted.iter().any(|port| ports::is_public(proxy, *port, self.dotenv) || is_routed(*port)) {
             return Ok(());
         }
@@ -193,7 +237,7 @@ impl<'s, 'a> Proxies<'s, 'a> {
         (target, value("file").map_or_else(text, |path| self.file(&path)))
     }
 
-    /// What its Dockerfile copies. A step that names `/etc` and does more than delete may write anything there.
+    /// What its Dockerfile copies. A step that names `/etc` and has another effect on files may write anything there.
     fn copied(&self, service: &Service<'_>) -> Vec<(String, Content)> {
         let Some(Origin::Build(parts)) = &service.origin else { return Vec::new() };
         let [context, dockerfile, ..] = &parts[..] else { return Vec::new() };
@@ -206,16 +250,18 @@ impl<'s, 'a> Proxies<'s, 'a> {
                 ("COPY" | "ADD", [sources @ .., target]) if target.starts_with('/') => {
                     for source in sources.iter().filter(|word| !word.starts_with("--")) {
                         let path = format!("{context}/{source}");
+                        let path = join("", &path).filter(|plain| !plain.is_empty()).unwrap_or(path);
                         let is_here = !line.contains("--from") && self.folder.exists(&path);
-                        let is_into = is_here && target.ends_with('/') && self.folder.is_file(&path);
+                        let is_folder = target.ends_with('/') || FOLDERS.contains(target) || is_made(&text, target);
+                        let is_into = is_here && is_folder && self.folder.is_file(&path);
                         let name = source.rsplit('/').next().filter(|_| is_into).unwrap_or_default();
                         all.push((
-                            format!("{target}{name}"),
+                            format!("{}/{name}", target.trim_end_matches('/')),
                             if is_here { Content::File(path) } else { Content::Unknown },
                         ));
                     }
                 }
-                ("RUN", ["rm", ..]) if !line.contains(['&', ';']) => {}
+                ("RUN", _) if writes_no_content(line) => {}
                 ("RUN" | "WORKDIR" | "CMD" | "ENTRYPOINT", _) if line.contains("/etc") => {
                     all.push(("/etc".to_owned(), Content::Unknown));
                 }

@@ -123,7 +123,7 @@ pub(super) fn write_check(member: &mut Member<'_, '_>, variables: &mut Variables
     let is_none = test.as_ref().is_some_and(|(_, words)| words.first().is_some_and(|form| form == "NONE"));
     if is_none || check.get("disable").last().and_then(|flag| flag.flag()) == Some(true) {
         plan.put(&member.service.node, &at("disabled"), true);
-        return check.take();
+        return check.entries().iter().for_each(|(_, value)| value.take());
     }
     if let Some((from, words)) = test {
         match words.as_slice() {

@@ -1,5 +1,7 @@
 //! A service of a stack with all its texts as templates, before they are written. Pure.
 
+use std::collections::BTreeSet;
+
 use indexmap::IndexMap;
 
 use super::super::service::Service;
@@ -15,6 +17,12 @@ pub(super) struct Member<'s, 'a> {
     /// The `test` of its health check, with `CMD` or `CMD-SHELL`.
     pub(super) check: Option<Words<'a>>,
     pub(super) mounts: Vec<Mount<'a>>,
+    /// Whether it runs the app's image, and so gets all variables of the app.
+    pub(super) has_app_image: bool,
+    /// The variables that read an add-on now.
+    pub(super) rewired: BTreeSet<String>,
+    /// The ports that became public hosts: each on the host, and in the container.
+    pub(super) published: Vec<(u16, u16)>,
 }
 
 pub(super) struct Words<'a> {
@@ -37,12 +45,21 @@ pub(super) enum Kind {
         source: String,
         sub_path: Option<String>,
         is_read_only: bool,
+        /// Whether it does not get the files that the image has at its path.
+        starts_empty: bool,
     },
     File {
         /// A template.
         text: String,
         /// Its path in the app's folder, if a deploy can read it from there.
         path: Option<String>,
+    },
+    /// A folder of source code, by its path on the host, that the image has too.
+    Code(String),
+    /// A folder of code that a proxy mounts, and that the image of another service has at `path`.
+    Copied {
+        service: String,
+        path: String,
     },
     Needless(&'static str),
     Lost(String),
@@ -62,6 +79,22 @@ impl Mount<'_> {
 }
 
 impl<'a> Member<'_, 'a> {
+    /// A member that only has the same image.
+    pub(super) fn without_settings(&self) -> Self {
+        Self {
+            service: self.service,
+            process: self.process.clone(),
+            env: IndexMap::new(),
+            entrypoint: None,
+            command: None,
+            check: None,
+            mounts: Vec::new(),
+            has_app_image: self.has_app_image,
+            rewired: BTreeSet::new(),
+            published: Vec::new(),
+        }
+    }
+
     /// The words of its commands, and the contents of its files.
     pub(super) fn texts(&self) -> impl Iterator<Item = &String> {
         let commands = [&self.entrypoint, &self.command, &self.check].into_iter().flatten();
@@ -76,8 +109,6 @@ impl<'a> Member<'_, 'a> {
 
     /// The names of the services in its `depends_on`, each with its place.
     pub(super) fn dependencies(&self) -> Vec<(String, Node<'a>)> {
-        let needed = self.service.keys.get("depends_on");
-        let entries = needed.nodes().flat_map(Node::children);
-        entries.map(|entry| (entry.peek().as_str().unwrap_or(entry.key()).to_owned(), entry)).collect()
+        self.service.keys.get("depends_on").names()
     }
 }

@@ -1,18 +1,26 @@
 //! `volumes`, `volumes_from`, `configs` and `secrets` of a service in a stack → volumes and mounted files. Pure.
 
+mod code;
+mod declared;
 mod source;
+mod writable;
 
 use std::collections::BTreeMap;
 
 use bko_base::value::did_you_mean;
 use serde_json::json;
 
+pub(super) use self::code::share_written;
+pub(super) use self::declared::add_declared;
 pub(super) use self::source::is_socket;
 use super::super::service::Service;
 use super::member::{Kind, Member, Mount};
 use super::variables::Variables;
 use super::{File, databases, template};
 use crate::import::{Folder, Node, Plan, Volume};
+
+const NEVER_FILLED: &str = "this folder is not here and no process writes to it, so its volume stays empty; bring its \
+                            files here and import again";
 
 /// The templates of the files that a template brings along, by the source that mounts them.
 pub(super) type Provided = BTreeMap<String, String>;
@@ -23,6 +31,8 @@ struct Written {
     target: String,
     sub_path: Option<String>,
     is_read_only: bool,
+    /// Whether `nocopy` keeps the image's files out of an empty volume.
+    starts_empty: bool,
 }
 
 fn is_path(source: &str) -> bool {
@@ -40,22 +50,51 @@ pub(super) fn normalized(path: &str) -> String {
     }
 }
 
-/// `[SOURCE:]TARGET[:MODE]`, or the long syntax.
+/// The three parts of `[SOURCE:]TARGET[:MODE]`.
+pub(super) fn split(line: &str) -> (&str, &str, &str) {
+    let (rest, mode) = line.rsplit_once(':').filter(|(_, last)| !last.starts_with('/')).unwrap_or((line, ""));
+    let (source, target) = rest.rsplit_once(':').unwrap_or(("", rest));
+    (source, target, mode)
+}
+
+/// The short or the long syntax.
 fn parse(from: &Node<'_>, variables: &mut Variables) -> Option<Written> {
     let mut text = |node: &Node<'_>| variables.plain(&node.text().unwrap_or_default());
-    let (source, target, sub_path, is_read_only) = if from.peek().is_object() {
-        let sub_path = text(&from.get("volume").get("subpath")).filter(|path| !path.is_empty());
-        let is_read_only = from.get("read_only").flag() == Some(true);
-        (text(&from.get("source"))?, text(&from.get("target"))?, sub_path, is_read_only)
+    let written = if from.peek().is_object() {
+        Written {
+            sub_path: text(&from.get("volume").get("subpath")).filter(|path| !path.is_empty()),
+            is_read_only: text(&from.get("read_only"))?.eq_ignore_ascii_case("true"),
+            starts_empty: text(&from.get("volume").get("nocopy"))?.eq_ignore_ascii_case("true"),
+            source: text(&from.get("source"))?,
+            target: text(&from.get("target"))?,
+        }
     } else {
         let line = text(from)?;
-        let (rest, mode) = line.rsplit_once(':').filter(|(_, last)| !last.starts_with('/')).unwrap_or((&line, ""));
-        let (source, target) = rest.rsplit_once(':').unwrap_or(("", rest));
-        (source.to_owned(), target.to_owned(), None, mode.split(',').any(|option| option == "ro"))
+        let (source, target, mode) = split(&line);
+        let has = |wanted: &str| mode.split(',').any(|option| option == wanted);
+        let (source, target) = (source.to_owned(), target.to_owned());
+        Written { source, target, sub_path: None, is_read_only: has("ro"), starts_empty: has("nocopy") }
     };
-    let is_bind = is_path(&source) || source.contains('/') || (from.peek()["type"] == "bind" && !source.is_empty());
-    let source = if is_bind { normalized(&source) } else { source };
-    target.starts_with('/').then(|| Written { source, target: normalized(&target), sub_path, is_read_only })
+    let Written { source, target, .. } = &written;
+    let is_declared_bind = from.get("type").text().is_some_and(|kind| kind == "bind") && !source.is_empty();
+    let is_bind = is_declared_bind || is_path(source) || source.contains('/');
+    let source = if is_bind { normalized(source) } else { source.clone() };
+    let target = target.starts_with('/').then(|| normalized(target))?;
+    Some(Written { source, target, ..written })
+}
+
+/// The first key of the top-level `volumes` that stands for the same volume as this one. Keys with one `name` do.
+fn first_key(key: &str, file: &File<'_, '_>) -> Option<String> {
+    let top = file.files.get("volumes");
+    let layers = || top.nodes().filter_map(|node| node.peek().as_object());
+    let name_of = |key: &str| {
+        let definitions = || layers().filter_map(|layer| layer.get(key));
+        let name = definitions().filter_map(|it| it["name"].as_str().or(it["external"]["name"].as_str())).last();
+        let name = name.or_else(|| definitions().any(|it| it["external"] == true).then_some(key))?;
+        Some(file.dotenv.expand(name).template)
+    };
+    let name = name_of(key)?;
+    layers().flat_map(|layer| layer.keys()).find(|other| name_of(other).as_ref() == Some(&name)).cloned()
 }
 
 /// The files that Coolify writes from the key `content` of a mount. Another service may mount them too.
@@ -93,18 +132,30 @@ pub(super) fn read<'a>(
     variables: &mut Variables,
 ) -> Vec<Mount<'a>> {
     let (mut mounts, is_coolify) = (Vec::<Mount<'a>>::new(), variables.is_coolify);
-    let sources = source::Sources { service, folder: file.folder, provided, is_coolify };
+    let mut anonymous = Vec::new();
+    let sources = source::Sources { service, file, folder: file.folder, provided, is_coolify };
     for from in service.keys.get("volumes").items() {
-        let found = match (parse(&from, variables), from.peek()["content"].as_str()) {
+        let mut written = parse(&from, variables);
+        if let Some(written) = &mut written
+            && let Some(key) = first_key(&written.source, file)
+        {
+            written.source = key;
+        }
+        anonymous.extend(written.iter().filter(|it| it.source.is_empty()).map(|it| it.target.clone()));
+        let is_writable = written.as_ref().is_some_and(|written| !written.is_read_only);
+        let found = match (written, from.get("content").text()) {
             _ if from.peek()["type"] == "tmpfs" => {
                 vec![(String::new(), Kind::Needless("a process has a writable file system"))]
+            }
+            _ if from.peek()["type"].as_str().is_some_and(|kind| ["image", "npipe", "cluster"].contains(&kind)) => {
+                vec![(String::new(), Kind::Lost("only volumes, folders and files are mounted".into()))]
             }
             (None, _) => {
                 let advice = "expected [SOURCE:]TARGET[:MODE] with a full path as its target, and no required variable";
                 vec![(String::new(), Kind::Lost(advice.into()))]
             }
             (Some(written), Some(content)) => {
-                vec![(written.target, Kind::File { text: template::literal(content), path: None })]
+                vec![(written.target, Kind::File { text: template::literal(&content), path: None })]
             }
             (Some(written), None) => sources.resolve(&written),
         };
@@ -113,9 +164,16 @@ pub(super) fn read<'a>(
             for earlier in mounts.iter_mut().filter(|earlier| !target.is_empty() && earlier.target == target) {
                 earlier.kind = Kind::Needless("a later mount uses the same path");
             }
+            if let Kind::File { text, .. } = &kind
+                && is_writable
+            {
+                let loss = writable::judge(&from, &target, text, service).map(Kind::Lost);
+                mounts.extend(loss.map(|kind| Mount { from: from.clone(), target: String::new(), kind }));
+            }
             mounts.push(Mount { from: from.clone(), target, kind });
         }
     }
+    code::drop_masks(&mut mounts, &anonymous);
     for (key, folder) in [("configs", ""), ("secrets", "/run/secrets")] {
         for from in service.keys.get(key).items() {
             let name = from.text().or_else(|| from.get("source").text()).unwrap_or_default();
@@ -176,10 +234,21 @@ fn outermost<'m>(source: &'m str, members: &'m [Member<'_, '_>]) -> (&'m str, Op
     outer.min_by_key(|(outer, _)| outer.len()).unwrap_or((source, None))
 }
 
+/// Whether a process can write to this folder of the host, or to one in it.
+fn is_written(folder: &str, members: &[Member<'_, '_>]) -> bool {
+    members.iter().flat_map(|member| &member.mounts).any(|mount| match &mount.kind {
+        Kind::Volume { source, is_read_only, .. } => !is_read_only && source::is_in(source, folder),
+        _ => false,
+    })
+}
+
 pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], folder: &Folder<'_>, plan: &mut Plan) {
+    let is_shipped = |source: &str| folder.path(source).is_some_and(|path| folder.exists(&path));
     for Mount { from, target, kind } in &member.mounts {
         let mut mount = json!({"path": target});
         match kind {
+            Kind::Copied { .. } => {}
+            Kind::Code(_) => from.needless(code::IN_IMAGE),
             Kind::Needless(why) => from.needless(why),
             Kind::Lost(advice) => plan.lose(from, advice),
             Kind::File { text, path } => {
@@ -194,7 +263,7 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], folder:
                 }
                 plan.append(from, &["processes", &member.process, "files"], mount);
             }
-            Kind::Volume { source, sub_path, is_read_only } => {
+            Kind::Volume { source, sub_path, is_read_only, starts_empty } => {
                 let (identity, inner) = outermost(source, members);
                 if let Some(path) = sub_path.as_deref().or(inner) {
                     mount["subPath"] = json!(path);
@@ -203,8 +272,17 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], folder:
                     mount["readOnly"] = json!(true);
                 }
                 // Docker fills a volume from the image, and a folder of the host hides the image's files.
-                if is_path(source) {
+                let build = member.service.build.as_ref();
+                if is_path(source) && build.is_some_and(|build| code::is_in_image(build, folder, source, target)) {
+                    from.remark("this folder becomes a volume, which starts with the files that the image has there");
+                    mount["fill"] = json!(true);
+                } else if is_path(source) {
                     from.remark("this folder becomes a volume, which starts empty");
+                    mount["fill"] = json!(false);
+                    if *is_read_only && !is_shipped(source) && !is_written(identity, members) {
+                        plan.lose(from, NEVER_FILLED);
+                    }
+                } else if *starts_empty {
                     mount["fill"] = json!(false);
                 } else if member.service.is_built() {
                     mount["fill"] = json!(true);

@@ -1,14 +1,16 @@
 //! The names by which the services of a stack reach each other. Pure.
 
+use bko_apps_core::validate::{RELEASE, WEB};
 use bko_base::dns;
 
 use super::super::hosts::HOST_ENDS;
 use super::member::Member;
-use super::template;
+use super::{File, proxy, template};
 use crate::import::Plan;
 
 /// What stands in front of a host in commands, connection strings and configuration files.
-const BEFORE_HOST: [&str; 10] = ["://", "@", "host=", "host ", "host: ", "host = ", "<host>", "-h ", "-z ", "server "];
+const BEFORE_HOST: [&str; 11] =
+    ["upstream ", "://", "@", "host=", "host ", "host: ", "host = ", "<host>", "-h ", "-z ", "server "];
 
 fn is_valid(host: &str) -> bool {
     dns::is_label(&host.to_ascii_lowercase()) && host.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -35,6 +37,11 @@ fn is_address(before: &str, after: &str) -> bool {
     !authority.contains('@') && (has_port || BEFORE_HOST.iter().any(ends_with))
 }
 
+/// Whether a text has the host in the place of a host.
+pub(super) fn has_address(text: &str, host: &str) -> bool {
+    mentions(text, host).into_iter().any(|start| is_address(&text[..start], &text[start + host.len()..]))
+}
+
 /// `context` stands in front of the text. Returns none if the text has no such address.
 fn renamed(context: &str, text: &str, old: &str, new: &str) -> Option<String> {
     let text = template::with_defaults_if(text, |default| !mentions(default, old).is_empty());
@@ -53,15 +60,23 @@ pub(super) fn holds_host(name: &str) -> bool {
     HOST_ENDS.iter().any(|end| name.ends_with(end)) || name.split('_').any(|word| word == "HOST")
 }
 
-/// Replaces the names that DNS does not allow, such as `my_db`, by the name of their process.
-pub(super) fn rename_hosts(members: &mut [Member<'_, '_>]) {
+/// Replaces the names that DNS does not allow, such as `my_db`, and `web` where a proxy has taken it, by the name of
+/// their process.
+pub(super) fn rename_hosts(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
     let mut changes = Vec::new();
     for member in members.iter() {
         // A name with a dot may be a public one too, which must stay as it is.
-        let invalid = member.service.hosts.iter().filter(|host| !is_valid(host) && !host.contains(['.', '$']));
+        let is_taken =
+            |host: &str| host == WEB && ![WEB, RELEASE].contains(&member.process.as_str()) && member.service.is_built();
+        let invalid = member
+            .service
+            .hosts
+            .iter()
+            .filter(|host| (!is_valid(host) || is_taken(host)) && !host.contains(['.', '$']));
         changes.extend(invalid.map(|host| (host.clone(), member.process.clone())));
     }
     for member in members {
+        proxy::uncover(member, file, |text| changes.iter().any(|(old, _)| has_address(text, old)));
         for (old, new) in &changes {
             rename_in(member, old, new);
         }
@@ -69,7 +84,7 @@ pub(super) fn rename_hosts(members: &mut [Member<'_, '_>]) {
 }
 
 fn rename_in(member: &mut Member<'_, '_>, old: &str, new: &str) {
-    for (name, (from, value)) in &mut member.env {
+    for (name, (from, value)) in member.env.iter_mut().filter(|(_, (_, value))| value.contains(old)) {
         match renamed(if holds_host(name) { "host=" } else { "" }, value, old, new) {
             Some(text) => *value = text,
             None if template::with_defaults(value) == old => {
@@ -95,14 +110,36 @@ fn rename_in(member: &mut Member<'_, '_>, old: &str, new: &str) {
     }
 }
 
+/// Whether only Docker or a local network resolves a name with a dot, such as `db.internal`.
+fn is_local_domain(host: &str) -> bool {
+    let locals = ["local", "localhost", "internal", "docker", "lan", "test"];
+    host.rsplit_once('.').is_some_and(|(_, last)| locals.contains(&last))
+}
+
+fn is_client_of(member: &Member<'_, '_>, host: &str) -> bool {
+    let mut texts = member.env.values().map(|(_, value)| value).chain(member.texts());
+    !member.service.answers_to(&[host]) && texts.any(|text| !mentions(&template::with_defaults(text), host).is_empty())
+}
+
 pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], plan: &mut Plan) {
     let (service, process) = (member.service, &member.process);
+    if process == RELEASE {
+        return;
+    }
+    // Without any such setting, the processes of the app's image would not be a stack, and would have no names.
+    let is_client =
+        |other: &Member<'_, '_>| other.process != *process && other.service.environment.addresses(&service.hosts);
+    if member.has_app_image && members.iter().all(|one| one.has_app_image) && members.iter().any(is_client) {
+        plan.append(&service.node, &["processes", process, "hostNames"], process.as_str());
+    }
     for host in service.hosts.iter().filter(|host| !host.is_empty() && !host.eq_ignore_ascii_case(process)) {
         // A name leads to one process: that of this type, or else the first that has the name.
         let named = members.iter().find(|other| host.eq_ignore_ascii_case(&other.process));
         let owner = named.or_else(|| members.iter().find(|other| other.service.answers_to(&[host.as_str()])));
         if is_valid(host) && owner.is_some_and(|owner| owner.process == *process) {
             plan.append(&service.node, &["processes", process, "hostNames"], host.to_ascii_lowercase());
+        } else if is_local_domain(host) && members.iter().any(|other| is_client_of(other, host)) {
+            plan.lose(&service.node, &format!("{host} cannot be a host name here; replace it by {process}"));
         } else {
             service
                 .node

@@ -2,7 +2,10 @@
 
 use std::ops::RangeInclusive;
 
+use bko_apps_core::api::Transport;
+use bko_apps_core::config::Config;
 use bko_apps_core::ports::may_be_http;
+use bko_apps_core::public_ports;
 use serde_json::json;
 
 use super::super::ports::{OTHER_PROTOCOLS, USUAL, is_named_for, is_public_address, may_lack_address};
@@ -10,12 +13,12 @@ use super::super::service::Service;
 use super::member::Member;
 use super::public::Host;
 use super::variables::Variables;
-use super::{databases, template};
+use super::{databases, development, template};
 use crate::import::{Node, Plan, amounts};
 
 /// Each port of a range needs its own grant.
 const LONGEST_RANGE: usize = 16;
-/// The edge proxy replaces these where a service also has plain HTTP.
+/// These get no public host, since the edge proxy speaks only plain HTTP to a process.
 const TLS: [u16; 3] = [443, 8443, 9443];
 /// The ports of databases, whatever the image is called.
 const DATABASES: [u16; 12] = [1433, 1521, 3306, 5432, 6379, 6432, 7687, 9042, 9300, 11211, 26257, 27017];
@@ -51,7 +54,12 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
     let line = template::plain(&expanded)?.to_lowercase();
     let (mapping, protocol) = line.split_once('/').unwrap_or((&line, ""));
     let mut parts = mapping.rsplitn(3, ':');
-    let targets = range(parts.next()?).filter(|_| ["", "tcp", "udp"].contains(&protocol))?;
+    // Where a variable that nothing sets leaves it open, own code listens on the port of its Dockerfile.
+    let of_build = service.build.as_ref().and_then(|build| build.port()).map(|port| port..=port);
+    let targets = parts
+        .next()
+        .and_then(|text| if text.is_empty() { of_build } else { range(text) })
+        .filter(|_| ["", "tcp", "udp"].contains(&protocol))?;
     let first = match parts.next() {
         None => None,
         Some("") => Some(*targets.start()),
@@ -62,10 +70,13 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
     let start = *targets.start();
     let ports = targets.map(|target| Port {
         from: from.clone(),
-        target,
+        target: development::served_port(service, target),
         published: first.and_then(|first| first.checked_add(target - start)),
         is_udp: protocol == "udp",
-        is_public: is_public && !service.is_isolated && service.proxied.lost_rules.is_none(),
+        is_public: is_public
+            && development::port(service, target).is_none()
+            && !service.is_isolated
+            && service.proxied.lost_rules.is_none(),
     });
     Some(ports.collect())
 }
@@ -75,6 +86,12 @@ fn all<'a>(service: &Service<'a>, key: &str, variables: &mut Variables) -> Vec<P
 }
 
 impl Port<'_> {
+    /// Why no administrator could grant it.
+    fn reservation(&self) -> Option<String> {
+        let transport = if self.is_udp { Transport::Udp } else { Transport::Tcp };
+        public_ports::Port { number: self.published.unwrap_or(self.target), transport }.reservation(&Config::default())
+    }
+
     fn may_be_http(&self, service: &Service<'_>) -> bool {
         // An image without root listens on a high port, as in `25:2500`, so the host's port tells the protocol.
         let is_other = self.published.is_some_and(|port| port < 1024 && port != 443 && !may_be_http(port));
@@ -127,7 +144,14 @@ pub(super) fn write(
     plan: &mut Plan,
 ) {
     let service = member.service;
-    let has_host = hosts.iter().any(|host| host.service.name == service.name);
+    let is_served =
+        |port: &Port<'_>| !port.is_udp && hosts.iter().any(|host| host.leads_to(service, Some(port.target)));
+    let served = Vec::from_iter(all(service, "ports", variables).into_iter().filter(is_served));
+    // Only 443 beside 80 is known to serve the same pages, over TLS or HTTP/3. A port such as 8443 may be a console.
+    let is_twin = |port: &Port<'_>| {
+        (port.target == 443 && hosts.iter().any(|host| host.leads_to(service, Some(80))))
+            || (port.published == Some(443) && served.iter().any(|plain| plain.published == Some(80)))
+    };
     for from in service.keys.get("ports").items() {
         from.take();
         let Some(ports) = parse(&from, service, variables) else {
@@ -135,14 +159,20 @@ pub(super) fn write(
             plan.lose(&from, &advice);
             continue;
         };
-        for Port { target, published, is_udp, is_public, .. } in ports {
-            let is_served = !is_udp && hosts.iter().any(|host| host.leads_to(service, Some(target)));
-            if is_served || (is_public && has_host && TLS.contains(&target)) {
-                from.needless("the edge proxy serves its public host on ports 80 and 443");
+        for port in ports {
+            let Port { target, published, is_udp, is_public, .. } = port;
+            if is_served(&port) {
+                from.remark("the edge proxy serves its public host on ports 80 and 443");
+            } else if let Some(why) = development::port(service, target) {
+                from.needless(why);
+            } else if is_twin(&port) {
+                from.needless("the edge proxy serves the pages of port 80 over HTTPS");
             } else if !is_public || (is_template && published.is_none()) {
-                from.remark("this port has no public address and number, so only the app's processes reach it");
+                from.needless("this port has no public address and number, so only the app's processes reach it");
             } else if databases::is_database(service) || DATABASES.contains(&target) {
                 plan.lose(&from, PRIVATE_DATABASE);
+            } else if let Some(why) = port.reservation() {
+                plan.lose(&from, &format!("{why}; to publish this under another number, add it to `publicPorts`"));
             } else {
                 let mut port = json!({"port": published.unwrap_or(target)});
                 if published.is_some_and(|published| published != target) {

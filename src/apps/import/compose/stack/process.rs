@@ -1,6 +1,6 @@
 //! A member of a stack → the keys of its process. Pure.
 
-use bko_apps_core::validate::WEB;
+use bko_apps_core::validate::{RELEASE, WEB};
 use bko_base::value::did_you_mean;
 use serde_json::json;
 
@@ -14,27 +14,8 @@ use crate::import::{Node, Plan, amounts};
 pub(super) const NODE: &str = "it would give a container the node, and with it every other project";
 
 const CONDITIONS: [&str; 3] = ["service_started", "service_healthy", "service_completed_successfully"];
-const NEEDLESS: [(&str, &str); 6] = [
-    ("restart exclude_from_hc", "a process is restarted when it exits, unless it runs `once`"),
-    ("expose links", "the app's processes reach each other by name on every port"),
-    ("networks", "the app has one network of its own, which all its processes share"),
-    ("logging", "`bko-install app logs` shows the output, and a drain can send it elsewhere"),
-    ("stdin_open tty develop pull_policy profiles", "this applies only to Docker"),
-    ("labels", "labels have no effect, but routes among them become public hosts"),
-];
-const LEFT: [(&str, &str); 6] = [
-    ("group_add", "a process has the groups of its user"),
-    ("stop_signal init", "a process is started and stopped as its image says"),
-    ("platform", "the image is pulled for the architecture of the nodes"),
-    ("read_only", "a process has a writable file system"),
-    ("extra_hosts dns dns_search", "a process has the cluster's DNS"),
-    (
-        "cap_add cap_drop runtime security_opt sysctls ulimits pids_limit",
-        "the platform decides what a process may do on its node; check whether the service runs without this",
-    ),
-];
 
-fn is_once(member: &Member<'_, '_>, file: &File<'_, '_>) -> bool {
+pub(super) fn is_once(member: &Member<'_, '_>, file: &File<'_, '_>) -> bool {
     let service = member.service;
     let is_server = member.process == WEB || (databases::is_database(service) && !super::has_command(service));
     !is_server && !jobs::is_off(service, file.dotenv) && jobs::runs_once(service, file.all, file.dotenv)
@@ -92,16 +73,14 @@ pub(super) fn write(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables:
     }
     write_temporary_folders(member, plan);
     commands::write(member, plan);
-    if is_once(member, file) {
+    if name == RELEASE {
+        service.keys.get("healthcheck").needless("the release command is judged by its exit code");
+    } else if is_once(member, file) {
         plan.put(&service.node, &at("once"), true);
         service.keys.get("healthcheck").needless("a process that runs once is judged by its exit code");
     } else {
         commands::write_check(member, variables, plan);
     }
-    for (variable, (from, value)) in &member.env {
-        plan.put(from, &["processes", &name, "env", variable], value.as_str());
-    }
-    name_the_rest(member, plan);
 }
 
 /// A deploy refuses a `VOLUME` of the image that is neither mounted nor one of these folders.
@@ -138,28 +117,6 @@ fn name_unset_in_image(from: &Node<'_>, file: &File<'_, '_>, variables: &mut Var
     }
 }
 
-fn name_the_rest(member: &Member<'_, '_>, plan: &mut Plan) {
-    let keys = &member.service.keys;
-    for key in ["privileged", "devices", "gpus", "network_mode", "pid", "ipc"] {
-        let Some(from) = keys.get(key).last().filter(|from| from.says_something()) else { continue };
-        from.take();
-        match from.peek().as_str() {
-            Some("bridge" | "default" | "private" | "shareable" | "false") => from.needless("this is the default"),
-            None if from.peek().as_bool() == Some(false) => from.needless("this is the default"),
-            Some(mode) if mode.contains(':') || mode == "none" => {
-                plan.lose(&from, "each process has its own network and processes, and reaches the others by name");
-            }
-            _ => plan.lose(&from, &format!("this is refused, because {NODE}; the process runs without it")),
-        }
-    }
-    for (names, why) in NEEDLESS {
-        names.split(' ').for_each(|key| keys.get(key).needless(why));
-    }
-    for (names, advice) in LEFT {
-        names.split(' ').for_each(|key| keys.get(key).leave(advice));
-    }
-}
-
 /// Writes what it waits for, and its resources. They follow its mounts: where a volume and several instances exclude
 /// each other, the data must stay.
 pub(super) fn write_order(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
@@ -179,6 +136,9 @@ pub(super) fn write_order(member: &Member<'_, '_>, members: &[Member<'_, '_>], f
         }
         let needed = members.iter().find(|other| other.service.name == name);
         match needed.filter(|other| !jobs::is_off(other.service, file.dotenv)) {
+            Some(other) if other.process == RELEASE && member.service.is_built() => {
+                from.needless("the release command finishes before the processes of your own code start");
+            }
             Some(other) => plan.append(&from, &["processes", &member.process, "after"], other.process.as_str()),
             None => {
                 from.needless("that service is no running process, and add-ons are ready before any process starts")

@@ -1,21 +1,28 @@
 //! Which services get a public host. A service gets one only if the file shows that anybody could reach it. Pure.
 
+mod paths;
+
 use bko_apps_core::validate::WEB;
 
+use self::paths::Path;
 use super::super::jobs;
-use super::super::ports::{USUAL, checked};
+use super::super::ports::{USUAL, checked, is_named_for};
+use super::super::route::{Address, Route as ProxyRoute};
 use super::super::service::Service;
 use super::member::Member;
 use super::variables::{APP_ADDRESS, Variables};
-use super::{File, front, has_command, ports};
-use crate::import::{Node, Plan};
+use super::web::front;
+use super::{File, has_command, ports};
+use crate::import::{Node, Plan, amounts, words};
 
-const BY_PATH: &str = "this route is only for some paths, and a host leads to one port for all of them; put a proxy in \
-                       front, or publish the whole port under `sites`";
+const BY_PATH: &str =
+    "this route is only for some paths; add them under `paths`, or publish the whole port under `sites`";
+
+const REPLACED: &str =
+    "this proxy only routes, so the edge proxy replaces it, with its certificates and its redirect to HTTPS";
 
 const BEHIND: &str = "this service runs as web and has no public HTTP port, so the app has `exposure: internal`, and \
-                      visitors reach only its sites; another service gets the app's own host only if none is called \
-                      web and the folder that is built has no Procfile";
+                      visitors reach only its sites; another service gets the app's own host only if none is called web";
 
 /// A template's wish for a public host.
 pub(super) struct Route<'s, 'a> {
@@ -36,11 +43,25 @@ pub(super) struct Host<'s, 'a> {
     pub(super) names: Vec<String>,
     /// None for the app's own host.
     site: Option<String>,
+    /// Where a proxy served it.
+    addresses: Vec<&'s Address>,
+    is_h2c: bool,
+    paths: Vec<Path<'s, 'a>>,
 }
 
 impl<'s, 'a> Host<'s, 'a> {
     fn new(service: &'s Service<'a>, from: &Node<'a>, port: Option<u16>) -> Self {
-        Self { service, from: from.clone(), port, names: Vec::new(), site: None }
+        let (names, addresses, paths) = (Vec::new(), Vec::new(), Vec::new());
+        Self { service, from: from.clone(), port, names, site: None, addresses, is_h2c: false, paths }
+    }
+
+    /// Whether its proxy served it beside the main host: on an unusual port, or by a name such as `api.example.org`.
+    fn is_secondary(&self) -> bool {
+        let is_secondary = |address: &&Address| {
+            let first = address.name.as_deref().and_then(|name| name.split('.').next());
+            address.port.is_some() || first.is_some_and(|first| ["api", "admin", "backend"].contains(&first))
+        };
+        !self.addresses.is_empty() && self.addresses.iter().all(is_secondary)
     }
 
     pub(super) fn leads_to(&self, service: &Service<'_>, port: Option<u16>) -> bool {
@@ -69,22 +90,29 @@ pub(super) fn hosts<'s, 'a>(
         if let Some(why) = &service.proxied.lost_rules {
             plan.lose(&service.node, &format!("{why}, so it is not published; add it under `sites`, with an `access`"));
         }
+        service.proxied.losses.iter().for_each(|loss| plan.lose(&service.node, loss));
     }
     let mut hosts = of_routes(file, declared, variables, plan);
     if is_template && !hosts.is_empty() {
         return hosts;
     }
-    let mut found = Vec::new();
+    let (mut found, mut parts) = (Vec::new(), Vec::new());
     for service in services.iter().copied() {
         let is_declared = hosts.iter().any(|host| host.service.name == service.name);
         let is_wanted = !is_declared && service.proxied.lost_rules.is_none();
-        match service.proxied.route.as_ref().filter(|_| is_wanted).map(|route| (route.port, &route.doubt)) {
-            Some((_, Some(doubt))) => withhold(&service.node, doubt, plan),
-            Some((port, None)) => {
-                let port = port.or_else(|| likely_port(file, service, variables));
-                found.push((true, Host::new(service, &service.node, port)));
+        for route in service.proxied.routes.iter().filter(|_| is_wanted) {
+            if let Some(doubt) = &route.doubt {
+                withhold(&service.node, doubt, plan);
+                continue;
             }
-            None => {}
+            write_extras(service, route, plan);
+            let port = route.port.or_else(|| likely_port(file, service, variables));
+            if route.path.is_empty() {
+                let host = Host::new(service, &service.node, port);
+                found.push((true, Host { addresses: vec![&route.address], is_h2c: route.is_h2c, ..host }));
+            } else {
+                parts.push((service, route, port));
+            }
         }
         // A template has routes for its web pages, so a port that it publishes is seldom one.
         let is_page =
@@ -95,14 +123,41 @@ pub(super) fn hosts<'s, 'a>(
     }
     found.sort_by_key(|(is_front, host)| {
         let is_usual = host.port.is_some_and(|port| USUAL.contains(&port));
-        (!is_front, host.service.is_tool() && !host.service.is_proxy(), !is_usual)
+        let is_named = is_named_for(host.service, host.port, &["HTTP", "WEB", "WEBUI", "UI"]);
+        (!is_front, host.service.is_tool() && !host.service.is_proxy(), host.is_secondary(), !is_usual, !is_named)
     });
     for (_, host) in found {
-        if !hosts.iter().any(|known| known.leads_to(host.service, host.port)) {
-            hosts.push(host);
+        match hosts.iter_mut().find(|known| known.leads_to(host.service, host.port)) {
+            Some(known) => known.addresses.extend(host.addresses),
+            None => hosts.push(host),
         }
     }
+    for (service, route, port) in parts {
+        paths::attach(service, route, port, &mut hosts, plan);
+    }
     hosts
+}
+
+/// Leaves out a proxy that the edge replaces, and names what of its own settings is lost.
+pub(super) fn replace(proxy: &Service<'_>, plan: &mut Plan) {
+    proxy.keys.needless(REPLACED);
+    proxy.proxied.losses.iter().for_each(|loss| plan.lose(&proxy.node, loss));
+    for doubt in proxy.proxied.routes.iter().filter_map(|route| route.doubt.as_ref()) {
+        withhold(&proxy.node, doubt, plan);
+    }
+}
+
+/// What the proxy did on a route beside passing requests on.
+fn write_extras(service: &Service<'_>, route: &ProxyRoute, plan: &mut Plan) {
+    if route.compresses {
+        plan.put(&service.node, &["edge", "compress"], true);
+    }
+    for extra in &route.extras {
+        plan.lose(
+            &service.node,
+            &format!("the edge proxy does not take over {extra}; do that in the app, or see `edge`"),
+        );
+    }
 }
 
 fn withhold(from: &Node<'_>, doubt: &str, plan: &mut Plan) {
@@ -133,9 +188,21 @@ fn of_routes<'s, 'a>(
     hosts
 }
 
-/// The port for a route that names none: that of the health check, or a listed one that may speak HTTP.
+/// The port for a route that names none: that of the health check, a listed one that may speak HTTP, or that of own
+/// code's command or Dockerfile.
 fn likely_port(file: &File<'_, '_>, service: &Service<'_>, variables: &mut Variables) -> Option<u16> {
-    checked(service, file.dotenv).or_else(|| ports::listed_for_http(service, variables))
+    let stated = || service.environment.find(&["PORT"]).and_then(amounts::port);
+    let command = service
+        .keys
+        .get("command")
+        .nodes()
+        .last()
+        .map(|line| line.peek().to_string().replace(['"', ',', '[', ']'], " "));
+    let of_build =
+        || words::port(&[command.unwrap_or_default()]).or_else(stated).or_else(|| service.build.as_ref()?.port());
+    checked(service, file.dotenv)
+        .or_else(|| ports::listed_for_http(service, variables))
+        .or_else(|| of_build().filter(|_| service.is_built()))
 }
 
 /// The first host of `web` is the app's own, and each other becomes a site.
@@ -179,6 +246,7 @@ pub(super) fn write(
                 plan.put(&service.node, &["processes", process, "port"], port);
             }
         } else if own.is_empty()
+            && !hosts.iter().flat_map(|host| &host.paths).any(|path| path.service.name == service.name)
             && service.is_built()
             && !has_command(service)
             && !jobs::runs_once(service, file.all, file.dotenv)
@@ -202,6 +270,12 @@ pub(super) fn write(
                     }
                 }
             }
+            match host.site.as_deref().filter(|_| host.is_h2c) {
+                Some(site) => plan.put(&host.from, &["processes", process, "sites", site, "protocol"], "h2c"),
+                None if host.is_h2c => plan.put(&host.from, &["processes", process, "protocol"], "h2c"),
+                None => {}
+            }
         }
     }
+    members.iter().for_each(|member| paths::write(member, hosts, plan));
 }

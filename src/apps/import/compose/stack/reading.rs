@@ -1,17 +1,19 @@
 //! Reads a service of a stack into a member. Pure.
 
+use std::collections::BTreeSet;
+
 use bko_apps_core::validate;
 use indexmap::IndexMap;
 
-use super::super::interpolation::Scope;
+use super::super::examples;
+use super::super::interpolation::{EnvFile, Scope};
 use super::super::routes::coolify_address;
 use super::super::service::Service;
 use super::member::Member;
 use super::mounts::{self, Provided};
 use super::variables::Variables;
-use super::{File, commands, coolify, template};
+use super::{File, commands, coolify, template, unset};
 use crate::import::Node;
-use crate::import::secret::is_for_secret;
 
 impl<'s, 'a> Member<'s, 'a> {
     pub(super) fn read(
@@ -30,7 +32,11 @@ impl<'s, 'a> Member<'s, 'a> {
             command: commands::read(&keys.get("command"), variables),
             check: commands::read_check(&keys.get("healthcheck").get("test"), variables),
             mounts: mounts::read(service, file, provided, variables),
+            has_app_image: false,
+            rewired: BTreeSet::new(),
+            published: Vec::new(),
         };
+        unset::name(service, file, variables);
         let mut scope = Scope::of_service(keys, file.dotenv);
         for from in keys.get("env_file").items() {
             member.read_env_file(&from, file, &mut scope, variables);
@@ -53,18 +59,27 @@ impl<'s, 'a> Member<'s, 'a> {
             return from.take();
         }
         let path = written.and_then(|path| file.folder.path(&path));
-        let Some(entries) = path.and_then(|path| scope.read(file.folder, &path, &from.get("format"))) else {
-            if from.get("required").flag() == Some(false) {
+        let is_optional = from.get("required").flag() == Some(false);
+        let read = path.and_then(|path| scope.read(file.folder, &path, &from.get("format")));
+        let Some(EnvFile { variables: entries, example }) = read else {
+            if is_optional {
                 return from.needless("the file is optional, and is not in this folder");
             }
             return from.leave(
-                "the file is not in this folder; bring it here and import again, or set its variables with \
-                 `bko-install app config set --from-file`",
+                "neither the file nor an example of it is in this folder; bring it here and import again, or add \
+                 `NAME: ${NAME}` to the process's `env` for each of its variables, and set those config vars",
             );
         };
         from.take();
+        if let Some(example) = &example {
+            from.remark(&examples::remark(example));
+        }
         for (name, value) in entries {
-            let value = variables.of_env_file(&self.process, &name, &value.template, value.is_secret(&name));
+            let value = match example {
+                None => variables.of_env_file(&self.process, &name, &value),
+                Some(_) if is_optional && self.env.contains_key(&name) => continue,
+                Some(_) => variables.of_example_file(&self.process, &name, &value),
+            };
             self.env.insert(name, (from.clone(), value));
         }
     }
@@ -83,13 +98,12 @@ impl<'s, 'a> Member<'s, 'a> {
             };
             match value {
                 Some(value) => drop(self.env.insert(name, (from, value))),
-                None if self.env.contains_key(&name) || validate::variable(&name).is_err() => {}
-                // An optional config var is empty until it is set, which only for a secret is surely the same as unset.
-                None if is_for_secret(&name) => {
-                    let value = variables.expand(&template::variable(&name));
+                // As in Compose, a name alone also hides the value of an env file.
+                None if validate::variable(&name).is_err() => drop(self.env.shift_remove(&name)),
+                None => {
+                    let value = variables.hand_on(&name);
                     self.env.insert(name, (from, value));
                 }
-                None => from.remark(&format!("{name} has no value, so it stays unset; to set it, add it to `env`")),
             }
         }
     }

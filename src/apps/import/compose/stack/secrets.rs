@@ -62,7 +62,13 @@ fn has_secret_line(text: &str) -> bool {
     text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';', '/'])).any(|line| {
         let (name, value) = line.split_once([':', '=', ' ']).unwrap_or(("", line));
         let value = value.trim_matches(is_quote);
-        !value.contains(['$', '(', '{']) && !value.starts_with('/') && is_secret(name.trim_matches(is_quote), value)
+        // nginx names its servers with these.
+        let is_server =
+            ["proxy_pass", "fastcgi_pass", "uwsgi_pass", "grpc_pass"].contains(&name) && !value.contains('@');
+        !is_server
+            && !value.contains(['$', '(', '{'])
+            && !value.starts_with('/')
+            && is_secret(name.trim_matches(is_quote), value)
     })
 }
 

@@ -1,5 +1,5 @@
 //! Texts in the form of a process's `env`: `$$` is a dollar sign, and `${NAME}` and `${NAME:-default}` are variables of
-//! the app. Pure.
+//! the app. `${NAME-}` has an empty default, and as a whole value it leaves its variable unset. Pure.
 
 use super::super::interpolation::closing;
 
@@ -32,7 +32,10 @@ pub(super) fn replace(template: &str, mut with: impl FnMut(&Reference<'_>) -> St
         position = before.len();
         if let Some(end) = rest.strip_prefix("${").and_then(closing) {
             let (inner, written) = (&rest[2..end + 2], &rest[..end + 3]);
-            let (name, default) = inner.split_once(":-").map_or((inner, None), |(name, text)| (name, Some(text)));
+            let (name, default) = match inner.split_once(":-") {
+                Some((name, default)) => (name, Some(default)),
+                None => inner.strip_suffix('-').map_or((inner, None), |name| (name, Some(""))),
+            };
             done.push_str(&with(&Reference { name, default, written, before }));
             position += written.len();
         } else {

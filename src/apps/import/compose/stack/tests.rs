@@ -210,8 +210,8 @@ fn the_examples_are_converted_whole() {
 
 #[test]
 fn own_code_keeps_its_pulled_services() {
-    let text = "services: {app: {build: ., ports: ['80:80'], depends_on: [queue]}, queue: {image: rabbitmq}}";
-    let want = json!({"web": {"port": 80, "hostNames": ["app"], "after": ["queue"]}, "queue": {"image": "rabbitmq"}});
+    let text = "services: {app: {build: ., ports: ['80:80'], depends_on: [queue]}, queue: {image: nats}}";
+    let want = json!({"web": {"port": 80, "hostNames": ["app"], "after": ["queue"]}, "queue": {"image": "nats"}});
     assert_eq!(import(&[("compose.yaml", text)]).0["processes"], want);
     assert!(!convert(&[("compose.yaml", text)]).1.whole);
 }
@@ -225,30 +225,34 @@ fn the_service_in_front_of_own_code_gets_the_host_of_the_app() {
             ("", json!({"hostNames": ["api"]})),
         ] {
             let front = format!("front: {{image: {image}, ports: ['80:80'], depends_on: [api]}}");
-            let text = format!("services: {{{front}, api: {{build: ./api{keys}}}, queue: {{image: rabbitmq}}}}");
+            let text = format!("services: {{{front}, api: {{build: ./api{keys}}}, queue: {{image: nats}}}}");
             let (file, notes) = import(&[("compose.yaml", &text)]);
             let web = json!({"image": image, "port": 80, "hostNames": ["front"], "after": ["api"]});
-            assert_eq!(file["processes"], json!({"web": web, "api": want, "queue": {"image": "rabbitmq"}}), "{notes}");
+            assert_eq!(file["processes"], json!({"web": web, "api": want, "queue": {"image": "nats"}}), "{notes}");
             assert!(file["exposure"].is_null(), "{file}");
         }
     }
-    let text = "services: {web: {image: nginx, ports: ['80:80']}, php: {build: .}, queue: {image: rabbitmq}}";
+    let text = "services: {web: {image: nginx, ports: ['80:80']}, php: {build: .}, queue: {image: nats}}";
     assert_eq!(import(&[("compose.yaml", text)]).0["processes"]["php"], json!({"hostNames": ["php"]}));
 }
 
 #[test]
 fn own_code_stays_web_beside_a_tool_or_if_it_needs_that_name() {
-    let with = |name: &str, image: &str, other_file: &str| {
-        let others = format!("other: {{image: {image}, ports: ['80:80']}}, queue: {{image: rabbitmq}}");
+    let with = |name: &str, image: &str| {
+        let others = format!("other: {{image: {image}, ports: ['80:80']}}, queue: {{image: nats}}");
         let text = format!("services: {{{name}: {{build: ./api, expose: ['8000']}}, {others}}}");
-        let (file, notes) = import(&[("compose.yaml", &text), (other_file, "web: serve")]);
+        let (file, notes) = import(&[("compose.yaml", &text)]);
         assert!(file["exposure"] == "internal" && file["processes"]["web"]["port"] == 8000, "{file}");
         notes
     };
-    has(&with("api", "adminer", "api/notes"), &["change that to `external`"]);
-    for notes in [with("web", "nginx", "api/notes"), with("api", "nginx", "api/Procfile")] {
-        assert!(notes.contains("visitors reach only its sites") && !notes.contains("`external`"), "{notes}");
-    }
+    has(&with("api", "adminer"), &["change that to `external`"]);
+    let notes = with("web", "nginx");
+    assert!(notes.contains("visitors reach only its sites") && !notes.contains("`external`"), "{notes}");
+
+    // A Procfile would keep the app's image from running under another name than web.
+    let text = "services: {api: {build: ./api}, front: {image: nginx, ports: ['80:80']}}";
+    let processes = &import(&[("compose.yaml", text), ("api/Procfile", "web: serve")]).0["processes"];
+    assert_eq!((&processes["web"]["image"], &processes["api"]["build"]), (&json!("nginx"), &json!({"context": "api"})));
 }
 
 #[test]

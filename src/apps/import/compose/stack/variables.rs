@@ -7,7 +7,8 @@ use bko_apps_core::validate;
 use bko_base::printable;
 use serde_json::{Value, json};
 
-use super::super::interpolation::{Dotenv, closing, split_name};
+use super::super::examples;
+use super::super::interpolation::{Dotenv, Text, closing, split_name};
 use super::super::routes::coolify_address;
 use super::super::service::Service;
 use super::member::Member;
@@ -21,6 +22,7 @@ const DEEPEST: usize = 16;
 const MOST_BYTES: usize = 16 << 20;
 /// A longer note would be cut off.
 const NAMES_PER_NOTE: usize = 6;
+const IN_EXAMPLE: &str = "The example of its env file has only a placeholder.";
 /// The start of the variables with the app's own address.
 pub(super) const APP_ADDRESS: &str = "SHPYRD_APP";
 
@@ -40,16 +42,27 @@ pub(super) struct Variables {
     /// The variables whose values are copied from an env file.
     copied: BTreeSet<String>,
     in_dotenv: BTreeSet<String>,
+    /// The config vars that are generated although the file does not ask for that.
+    generated: BTreeSet<String>,
+    /// The variables of the example of a missing `.env`.
+    examples: BTreeMap<String, Text>,
+    /// The templates of the values that are not copied, by the config var that stands for each.
+    hidden: BTreeMap<String, String>,
+    /// Those of them that are from a real env file, and not from an example.
+    real: BTreeSet<String>,
+    /// The variables that have no value until the user sets them.
+    unset: BTreeSet<String>,
     malformed: BTreeSet<String>,
     produced: usize,
 }
 
 impl Variables {
     pub(super) fn new(dotenv: &Dotenv, services: &[&Service<'_>], is_coolify: bool) -> Self {
-        let mut variables = Self { is_coolify, ..Self::default() };
+        let mut variables = Self { is_coolify, examples: dotenv.examples().clone(), ..Self::default() };
         for (name, value) in dotenv.all().iter().filter(|(_, value)| !value.is_unknown()) {
             let value = if value.is_secret(name) {
-                variables.require(name, "A secret of .env.")
+                variables.real.insert(name.clone());
+                variables.hide(name, value, "A secret of .env.")
             } else {
                 variables.in_dotenv.insert(name.clone());
                 // A variable that nothing sets stays an optional config var.
@@ -75,9 +88,9 @@ impl Variables {
         for written in pairs.filter_map(|(_, _, written)| written) {
             let expression = written.strip_prefix("${").and_then(|inner| Some(&inner[..closing(inner)?]));
             let (name, operation) = split_name(expression.unwrap_or_default());
-            let Some(message) = operation.strip_prefix(':').unwrap_or(operation).strip_prefix('?') else { continue };
-            if !name.is_empty() && self.value(name).is_none() {
-                let value = self.require(name, message);
+            let is_required = operation.strip_prefix(':').unwrap_or(operation).starts_with('?');
+            if is_required && !name.is_empty() && self.value(name).is_none() {
+                let value = self.substitute(expression.unwrap_or_default(), 0);
                 self.set(name, value);
             }
         }
@@ -109,6 +122,38 @@ impl Variables {
         self.declare(&name, entry)
     }
 
+    /// Requires a config var instead of a value that must not be copied.
+    fn hide(&mut self, name: &str, value: &Text, description: &str) -> String {
+        self.hidden.entry(name.to_owned()).or_insert_with(|| value.template.clone());
+        self.require(name, description)
+    }
+
+    pub(super) fn hidden(&self) -> &BTreeMap<String, String> {
+        &self.hidden
+    }
+
+    pub(super) fn has_real_value(&self, name: &str) -> bool {
+        self.real.contains(name) && !self.hidden.get(name).is_some_and(|value| examples::is_placeholder(value))
+    }
+
+    /// The template for a name without a value, which stays unset until the user sets its config var.
+    pub(super) fn hand_on(&mut self, name: &str) -> String {
+        self.unset.insert(name.to_owned());
+        format!("${{{name}-}}")
+    }
+
+    /// Whether the user would be asked for this config var.
+    pub(super) fn is_open(&self, name: &str) -> bool {
+        self.declared.get(name).map_or(self.unset.contains(name), |entry| entry["required"] == true)
+    }
+
+    /// Lets a deploy create a config var that the user would be asked for, and returns the template that reads it.
+    pub(super) fn generate(&mut self, name: &str, entry: Value) -> String {
+        self.declared.insert(name.to_owned(), entry);
+        self.generated.insert(name.to_owned());
+        template::variable(name)
+    }
+
     /// The template for a variable that is a secret by its use. Its value in `.env` is not copied, whatever its name.
     pub(super) fn secret(&mut self, name: &str) -> String {
         if self.in_dotenv.contains(name) {
@@ -131,16 +176,36 @@ impl Variables {
     }
 
     /// The template for a variable of an `env_file`. A secret must be set as a config var instead.
-    pub(super) fn of_env_file(&mut self, process: &str, name: &str, written: &str, is_private: bool) -> String {
-        if !is_private {
+    pub(super) fn of_env_file(&mut self, process: &str, name: &str, value: &Text) -> String {
+        if !value.is_secret(name) {
             self.copied.insert(name.to_owned());
-            return self.expand(written);
+            return self.expand(&value.template);
         }
-        // Two files may give one name different secrets. No expression can name this key.
-        let first = self.values.entry(format!("env_file {name}")).or_insert_with(|| written.to_owned());
-        let own = format!("{}_{name}", process.to_ascii_uppercase().replace('-', "_"));
-        let stored = if first == written { name } else { own.as_str() };
-        self.require(stored, &format!("The secret {name} of an env file."))
+        let stored = self.stored_name(process, name, value);
+        self.real.insert(stored.clone());
+        self.hide(&stored, value, &format!("The secret {name} of an env file."))
+    }
+
+    /// The same for a variable of the example of a missing `env_file`. Every one is a config var.
+    pub(super) fn of_example_file(&mut self, process: &str, name: &str, value: &Text) -> String {
+        match examples::default(name, value) {
+            Some(default) => self.optional(name, &default, 0),
+            None => {
+                let stored = self.stored_name(process, name, value);
+                self.hide(&stored, value, IN_EXAMPLE)
+            }
+        }
+    }
+
+    /// The config var for a value of an env file that is not copied. Two files may give one name different values.
+    fn stored_name(&mut self, process: &str, name: &str, value: &Text) -> String {
+        // No expression can name this key.
+        let first = self.values.entry(format!("env_file {name}")).or_insert_with(|| value.template.clone());
+        if *first == value.template {
+            name.to_owned()
+        } else {
+            format!("{}_{name}", process.to_ascii_uppercase().replace('-', "_"))
+        }
     }
 
     /// `address` is the start of the variables that hold it here. The first one is the stack's main address.
@@ -180,7 +245,7 @@ impl Variables {
 
     /// A variable's value, or else the default that it has in the whole file.
     pub(super) fn value_or_default(&mut self, name: &str) -> Option<String> {
-        let has_default = self.shared_defaults.contains_key(name);
+        let has_default = self.shared_defaults.contains_key(name) || self.examples.contains_key(name);
         self.value(name).or_else(|| has_default.then(|| self.substitute(name, 0)))
     }
 
@@ -252,6 +317,14 @@ impl Variables {
             (Some('+'), Some(_)) => self.expand_at(letters.as_str(), depth + 1),
             (Some('+'), None) => String::new(),
             (_, Some(value)) => value,
+            (None | Some('?'), None) if self.examples.get(name).is_some_and(|it| !it.template.is_empty()) => {
+                let example = self.examples.get(name).cloned().unwrap_or_default();
+                match examples::default(name, &example) {
+                    Some(default) if default.is_empty() && operator.is_some() => self.require(name, letters.as_str()),
+                    Some(default) => self.optional(name, &default, depth),
+                    None => self.hide(name, &example, IN_EXAMPLE),
+                }
+            }
             (Some('?'), None) if default.is_none() => self.require(name, letters.as_str()),
             (_, None) if name == "PWD" => ".".into(),
             (_, None) => self.optional(name, default.unwrap_or_default(), depth),
@@ -263,6 +336,9 @@ impl Variables {
         let shared = self.shared_defaults.remove(name);
         let default = self.expand_at(shared.as_deref().unwrap_or(default), depth + 1);
         self.shared_defaults.extend(shared.map(|written| (name.to_owned(), written)));
+        if default.is_empty() {
+            self.unset.insert(name.to_owned());
+        }
         let has_brace = template::replace(&default, |_| String::new()).contains(['{', '}']);
         if has_brace || validate::variable(name).is_err() { default } else { format!("${{{name}:-{default}}}") }
     }
@@ -276,7 +352,16 @@ impl Variables {
         let keys = used.iter().filter_map(|name| self.declared.get(name)?["token"]["signedWith"].as_str());
         let keys = Vec::from_iter(keys.map(str::to_owned));
         used.extend(keys);
+        let optional = self.unset.intersection(&used).filter(|name| !self.declared.contains_key(*name));
+        plan.optional = optional.cloned().collect();
         let mut entries = Vec::from_iter(self.declared.into_iter().filter(|(name, _)| used.contains(name)));
+        if entries.len() > validate::MOST_VARIABLES {
+            return Err(format!(
+                "it needs {} config vars, and an app has at most {}",
+                entries.len(),
+                validate::MOST_VARIABLES
+            ));
+        }
         // A token is valid only after its key.
         entries.sort_by_key(|(_, entry)| entry["token"].is_object());
         for (name, entry) in entries {
@@ -289,6 +374,10 @@ impl Variables {
         for (names, remark) in [
             (secrets, "these look like secrets, and are copied from the Compose file or the template"),
             (self.copied, "copied from .env or an env_file, so look for secrets before you commit"),
+            (
+                self.generated.intersection(&used).cloned().collect(),
+                "only the app's own services need these secrets, so a deploy generates them unless you set them",
+            ),
             (self.malformed, "Compose cannot substitute these, so they are kept as text"),
         ] {
             for names in Vec::from_iter(names).chunks(NAMES_PER_NOTE) {

@@ -146,6 +146,7 @@ impl BuildChange {
             buildpacks: buildpacks.clone(),
             dockerfile: text("build.dockerfile", &self.dockerfile)?,
             target: text("build.target", &self.target)?,
+            r#static: old.r#static.clone(),
             secrets: names("build.secrets", &self.secrets)?,
             arch,
             timeout: duration("build.timeout", &self.timeout)?,

@@ -312,6 +312,9 @@ fn the_hint_for_a_crash_follows_from_its_code_and_its_last_lines() {
     for (code, tail, part) in [
         (1, "mkdir() \"/var/lib/nginx/body\" failed (13: Permission denied)", "`build.root: true`"),
         (1, "ERROR: permission denied for table users", "the last lines"),
+        (1, "initdb: error: could not change permissions of directory \"/data\": Operation not permitted", "PGDATA"),
+        (1, "error: permission denied to create role", "--as-process"),
+        (1, "FATAL: no pg_hba.conf entry for host \"10.0.0.1\", database \"postgres\"", "no superuser"),
         (126, "sh: 1: ./run: Permission denied", "chmod"),
         (127, "sh: 1: gunicorn: not found", "install the program"),
         (127, "php: error while loading shared libraries: libz.so.1: cannot open shared object file", "a library"),

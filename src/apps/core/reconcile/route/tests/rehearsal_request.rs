@@ -45,7 +45,9 @@ fn finish(world: &mut World, number: u32, file: Option<&str>) {
     let build = build(world, number);
     let built = json!({"reference": image(&(number + 1).to_string()), "user": "1000", "config": {"uid": 1000}});
     let mut status = match &file {
-        Some(file) if !file.is_built_by(&build.spec.source, &build.spec.settings) => json!({"phase": "Superseded"}),
+        Some(file) if !file.is_built_by(&build.spec.source, &build.spec.settings, &build.spec.processes) => {
+            json!({"phase": "Superseded"})
+        }
         _ => json!({"phase": "Succeeded", "image": built}),
     };
     status["sourceFile"] = json!(file.map(|file| json!(file).to_string()));

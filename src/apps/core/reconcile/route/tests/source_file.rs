@@ -27,7 +27,7 @@ fn deploy_source(mut world: World, following: Following, file: &str, is_automati
     let build = &mut world.observed.builds[0];
     build.spec.automatic = is_automatic;
     let built = json!({"reference": image("2"), "user": "1000", "config": {"uid": 1000}});
-    let mut status = match file.is_built_by(&build.spec.source, &build.spec.settings) {
+    let mut status = match file.is_built_by(&build.spec.source, &build.spec.settings, &build.spec.processes) {
         true => json!({"phase": "Succeeded", "image": built}),
         false => json!({"phase": "Superseded"}),
     };

@@ -15,8 +15,8 @@ const PUSH: &str = "Pushing the image";
 #[derive(Default)]
 pub(super) struct BuildLog {
     pub(super) has_pushed: bool,
-    /// For each `#N` of the log, where its step is. What BuildKit does of its own accord has none.
-    numbers: BTreeMap<u32, Option<usize>>,
+    /// For each image and `#N` of the log, where its step is. What BuildKit does of its own accord has none.
+    numbers: BTreeMap<(Option<String>, u32), Option<usize>>,
     /// Where the steps are that the log has named more than once, as the second build of buildpacks does.
     repeated: BTreeSet<usize>,
 }
@@ -29,9 +29,10 @@ impl BuildLog {
 
     /// Returns a warning or a hint, which has to stay on the screen.
     pub(super) fn read(&mut self, line: &str, head: &mut Step, steps: &mut Vec<Step>, at: Duration) -> Option<String> {
-        let (phase, text) = split(line).unwrap_or((BuildPhase::Building, line));
+        let (phase, whole) = split(line).unwrap_or((BuildPhase::Building, line));
+        let (image, text) = job::split_image(whole);
         if text.starts_with("warning: ") || text.starts_with("hint: ") {
-            return Some(text.into());
+            return Some(whole.into());
         }
         if !self.has_pushed {
             head.note.clear();
@@ -43,24 +44,26 @@ impl BuildLog {
             return None;
         }
         let Some((number, said)) = numbered(text) else {
-            own.map_or(head, |own| &mut steps[own]).print(text);
+            own.map_or(head, |own| &mut steps[own]).print(whole);
             return None;
         };
         // Each run of BuildKit counts from one.
         if number == 1 && !job::is_step(said) {
-            self.numbers.clear();
+            self.numbers.retain(|(other, _), _| other.as_deref() != image);
         }
-        match self.numbers.get(&number) {
+        let key = (image.map(str::to_owned), number);
+        match self.numbers.get(&key) {
             // The cache has what an earlier run has made, and that run's time counts.
             Some(Some(index)) if self.repeated.contains(index) && confirms(&steps[*index], said) => {}
             Some(Some(index)) => hear(&mut steps[*index], said, at),
             None if phase != BuildPhase::Fetching && job::is_step(said) => {
                 head.forget_output();
-                let index = self.begin(said, steps, at);
-                self.numbers.insert(number, Some(index));
+                let index =
+                    self.begin(&image.map_or_else(|| said.to_owned(), |image| format!("{image} {said}")), steps, at);
+                self.numbers.insert(key, Some(index));
             }
             _ => {
-                self.numbers.insert(number, None);
+                self.numbers.insert(key, None);
                 if ending(said).is_none() {
                     own.map_or(head, |own| &mut steps[own]).print(said);
                 }
@@ -137,4 +140,26 @@ fn split(line: &str) -> Option<(BuildPhase, &str)> {
 fn numbered(text: &str) -> Option<(u32, &str)> {
     let (number, said) = text.strip_prefix('#')?.split_once(' ')?;
     Some((number.parse().ok()?, said))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_steps_of_images_that_are_built_at_once_are_kept_apart() {
+        let (mut log, mut head, mut steps) = (BuildLog::default(), Step::new("Build 1", Duration::ZERO), Vec::new());
+        let lines = [
+            "[api] #2 [1/1] RUN a",
+            "[web] #1 [internal] load",
+            "[web] #2 [1/1] RUN a",
+            "[api] #2 CACHED",
+            "[web] #2 FAILED",
+        ];
+        for line in lines {
+            log.read(&format!("build | {line}"), &mut head, &mut steps, Duration::ZERO);
+        }
+        let ends = Vec::from_iter(steps.iter().map(|step| (step.title.as_str(), step.is(Mark::Ready))));
+        assert_eq!(ends, [("api [1/1] RUN a", true), ("web [1/1] RUN a", false)]);
+    }
 }

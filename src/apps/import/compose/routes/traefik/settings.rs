@@ -5,18 +5,21 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::super::super::service::Service;
-use super::super::proxies::{Labels, Proxies, is_in};
+use super::super::proxies::{Labels, Proxies, is_in, label};
 use super::super::{Open, is_among, known};
-use super::{is_open_rule, items, middleware, names, options};
+use super::middlewares::Effects;
+use super::{items, names, options, rule};
 
 const ENTRY_POINTS: &str = "entrypoints.";
 /// What an entry point for everybody is usually called. Only the name is known of a proxy that runs elsewhere.
 const USUAL_ENTRY_POINTS: [&str; 5] = ["web", "websecure", "web-secure", "http", "https"];
-/// The settings that turn nobody away. Entry points are judged one by one.
+/// The settings that turn nobody away. Entry points are judged one by one, and the last four sections
+/// count only if the file provider reads them.
 const HARMLESS: &str = "accesslog api certificatesresolvers core entrypoints experimental global log metrics ocsp ping \
-    serverstransport tracing";
-const PROVIDER_OPTIONS: &str = "allowemptyservices defaultrule endpoint exposedbydefault httpclienttimeout network \
-    refreshseconds swarmmode watch";
+    providers.file.directory providers.file.filename providers.file.watch serverstransport tracing \
+    http tcp tls udp";
+const PROVIDER_OPTIONS: &str = "allowemptyservices constraints defaultrule endpoint exposedbydefault httpclienttimeout \
+    network refreshseconds swarmmode watch";
 const ENTRY_POINT_OPTIONS: &str = "address allowacmebypass asdefault forwardedheaders http.encodedcharacters \
     http.encodequerysemicolons http.maxheaderbytes http.sanitizepath http.tls.certresolver http.tls.domains http2 http3 \
     observability reuseport transport";
@@ -24,40 +27,61 @@ const ENTRY_POINT_OPTIONS: &str = "address allowacmebypass asdefault forwardedhe
 const FILES: [&str; 2] = ["/etc/traefik/traefik", "/traefik"];
 
 pub(super) struct Settings {
-    pub(super) exposes_by_default: bool,
+    pub(super) reads_labels: bool,
+    exposes_by_default: bool,
+    /// The expression by which it chooses among containers.
+    constraints: Option<String>,
     /// Whether a router without a rule takes every request.
     pub(super) has_open_rule: bool,
-    entry_points: BTreeMap<String, Open>,
+    entry_points: BTreeMap<String, Result<EntryPoint, String>>,
     /// The entry points of a router that names none.
     defaults: Vec<String>,
+}
+
+/// An entry point that anybody reaches.
+#[derive(Default)]
+pub(super) struct EntryPoint {
+    /// None for the usual one of HTTP or HTTPS.
+    pub(super) port: Option<u16>,
+    pub(super) has_tls: bool,
+    /// Those that come before the middlewares of each router.
+    pub(super) middlewares: String,
 }
 
 impl Settings {
     /// For a Traefik that is not in the file.
     pub(super) fn elsewhere() -> Self {
-        let entry_points = USUAL_ENTRY_POINTS.map(|name| (name.to_owned(), Ok(()))).into();
-        Self { exposes_by_default: false, has_open_rule: true, entry_points, defaults: vec!["web".into()] }
+        Self {
+            reads_labels: true,
+            exposes_by_default: false,
+            constraints: None,
+            has_open_rule: true,
+            entry_points: USUAL_ENTRY_POINTS.map(|name| (name.to_owned(), Ok(EntryPoint::default()))).into(),
+            defaults: vec!["web".into()],
+        }
     }
 
     pub(super) fn of(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Result<Self, String> {
         let mut all = written(proxy, proxies)?;
+        if let Some(Err(why)) = proxies.file_labels(proxy) {
+            return Err(why.clone());
+        }
         let (mut reads_labels, mut exposes_by_default, mut has_open_rule) = (false, true, true);
+        let constraints =
+            ["docker", "swarm"].iter().find_map(|it| all.get(&format!("providers.{it}.constraints"))).cloned();
         for (key, value) in &all {
             let option = ["providers.docker", "providers.swarm"].iter().find_map(|start| key.strip_prefix(start));
             let is_harmless = match option.map(|option| option.trim_start_matches('.')) {
                 Some("") => value != "false",
                 Some(option) => {
                     exposes_by_default &= option != "exposedbydefault" || value == "true";
-                    has_open_rule &= option != "defaultrule" || is_open_rule(value);
+                    has_open_rule &= option != "defaultrule" || rule::is_for_whole_hosts(value);
                     is_among(PROVIDER_OPTIONS, option)
                 }
                 None => is_among(HARMLESS, key),
             };
             known(is_harmless, || format!("the setting {key} of {}", proxy.name))?;
             reads_labels |= option.is_some();
-        }
-        if !reads_labels {
-            return Err(format!("{} is not set to read labels", proxy.name));
         }
         if names(&all, ENTRY_POINTS).is_empty() {
             all.insert("entrypoints.http.address".into(), ":80".into());
@@ -70,40 +94,63 @@ impl Settings {
             names.iter().copied().filter(|name| if has_default { is_default(name) } else { *name != "traefik" });
         let judged = names.iter().map(|name| ((*name).to_owned(), entry_point(name, &all, proxy, proxies)));
         let (entry_points, defaults) = (judged.collect(), defaults.map(str::to_owned).collect());
-        Ok(Self { exposes_by_default, has_open_rule, entry_points, defaults })
+        Ok(Self { reads_labels, exposes_by_default, constraints, has_open_rule, entry_points, defaults })
     }
 
-    /// Fails unless anybody reaches a router with these entry points.
-    pub(super) fn admits(&self, wanted: &[&str]) -> Open {
+    /// Fails unless the Traefik with this name makes routers of a container's labels.
+    pub(super) fn reads(&self, labels: &Labels, name: &str) -> Open {
+        if !self.reads_labels {
+            return Err(format!("{name} is not set to read labels"));
+        }
+        let is_met = |constraints: &String| {
+            let wanted = constraints.replace(' ', "");
+            labels.iter().any(|(label, value)| wanted == format!("label(`{label}`,`{value}`)"))
+        };
+        known(self.constraints.as_ref().is_none_or(is_met), || {
+            format!("the setting providers.docker.constraints of {name}")
+        })?;
+        let is_enabled = labels.get("traefik.enable").map_or(self.exposes_by_default, |value| value == "true");
+        if is_enabled { Ok(()) } else { Err("it lacks the label traefik.enable=true".into()) }
+    }
+
+    /// The entry point at which anybody reaches a router that names these. The usual ports come first.
+    pub(super) fn admits(&self, wanted: &[&str]) -> Result<&EntryPoint, String> {
         let defaults = self.defaults.iter().map(String::as_str).filter(|_| wanted.is_empty());
-        let unknown = |name: &str| known(false, || format!("the entry point {name}, which the file does not define,"));
-        let judged = wanted
-            .iter()
-            .copied()
-            .chain(defaults)
-            .map(|name| self.entry_points.get(name).cloned().unwrap_or_else(|| unknown(name)));
-        judged.reduce(Result::or).unwrap_or_else(|| Err("its router has no entry point".into()))
+        let judged = wanted.iter().copied().chain(defaults).map(|name| match self.entry_points.get(name) {
+            Some(entry) => entry.as_ref().map_err(String::clone),
+            None => Err(format!("the entry point {name}, which the file does not define, may keep some visitors out")),
+        });
+        let best = judged
+            .min_by_key(|entry| entry.as_ref().map_or((2, false), |it| (u8::from(it.port.is_some()), !it.has_tls)));
+        best.unwrap_or_else(|| Err("its router has no entry point".into()))
     }
 }
 
-fn entry_point(name: &str, all: &Labels, proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Open {
-    let mut address = "";
+fn entry_point(name: &str, all: &Labels, proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Result<EntryPoint, String> {
+    let (mut address, mut entry) = ("", EntryPoint::default());
     for (option, value) in options(all, ENTRY_POINTS, name) {
+        entry.has_tls |= is_among("http.tls", option);
         match option {
             "address" => address = value.trim_end_matches("/tcp"),
             "http" | "http.tls" => {}
-            "http.middlewares" => items(value).try_for_each(|used| middleware(used, proxies, 0))?,
+            "http.middlewares" => {
+                Effects::of(items(value), proxies)?;
+                value.clone_into(&mut entry.middlewares);
+            }
             _ if is_among("http.redirections", option) => return Err(format!("the entry point {name} only redirects")),
             _ => known(is_among(ENTRY_POINT_OPTIONS, option), || {
                 format!("the setting {option} of the entry point {name}")
             })?,
         }
     }
-    proxies.publishes_address(proxy, address)
+    proxies.publishes_address(proxy, address)?;
+    let port = address.rsplit(':').next().and_then(|port| port.parse().ok());
+    entry.port = port.filter(|port| ![80, 443].contains(port) && !USUAL_ENTRY_POINTS.contains(&name));
+    Ok(entry)
 }
 
 /// Its settings in lower case. Traefik reads only the first that it has of a file, arguments and variables.
-fn written(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Result<Labels, String> {
+pub(super) fn written(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Result<Labels, String> {
     let doubt = |what: String| format!("{what} of {} may keep some visitors out", proxy.name);
     let mut all =
         proxies.command(proxy).and_then(|words| arguments(&words)).ok_or_else(|| doubt("the command".into()))?;
@@ -139,7 +186,7 @@ fn arguments(words: &[String]) -> Option<Labels> {
     Some(all)
 }
 
-fn of_file(path: &str, text: &str) -> Option<Labels> {
+pub(super) fn of_file(path: &str, text: &str) -> Option<Labels> {
     let top: Value = if path.ends_with(".toml") {
         toml::from_str(text).ok()?
     } else {
@@ -152,7 +199,9 @@ fn of_file(path: &str, text: &str) -> Option<Labels> {
 
 /// Writes a value as the arguments have it. A section without keys switches something on.
 fn flatten(key: &str, value: &Value, all: &mut Labels) {
-    let scalar = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    // A server of a service is a mapping with its URL.
+    let scalar =
+        |value: &Value| value.as_str().or(value["url"].as_str()).map_or_else(|| value.to_string(), str::to_owned);
     let text = match value {
         Value::Object(map) if !map.is_empty() => {
             return map.iter().for_each(|(name, inner)| flatten(&format!("{key}.{name}"), inner, all));
@@ -161,5 +210,5 @@ fn flatten(key: &str, value: &Value, all: &mut Labels) {
         Value::Array(items) => Vec::from_iter(items.iter().map(scalar)).join(","),
         other => scalar(other),
     };
-    all.insert(key.trim_start_matches('.').to_lowercase(), text.to_lowercase());
+    all.extend([label(key.trim_start_matches('.'), text)]);
 }

@@ -3,11 +3,11 @@
 use bko_apps_core::validate::LONGEST_VARIABLE;
 
 use super::super::super::service::Service;
-use super::super::super::volumes::{DATA, DEPENDENCIES};
 use super::super::process::NODE;
 use super::super::variables::Variables;
-use super::super::{databases, secrets, template};
-use super::{Kind, Provided, Written, is_path};
+use super::super::{File, databases, secrets, template};
+use super::code::Served;
+use super::{Kind, Provided, Written, code, is_path};
 use crate::import::{Folder, Node};
 
 pub(super) const NO_TEXT: &str =
@@ -35,16 +35,17 @@ pub(in crate::import::compose::stack) fn is_socket(source: &str) -> bool {
     ["docker.sock", "podman.sock", "containerd.sock"].iter().any(|name| source.ends_with(name))
 }
 
-fn is_in(path: &str, folder: &str) -> bool {
+pub(super) fn is_in(path: &str, folder: &str) -> bool {
     path.strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-fn last_part(path: &str) -> &str {
+pub(super) fn last_part(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
 pub(super) struct Sources<'r, 'a> {
     pub(super) service: &'r Service<'a>,
+    pub(super) file: &'r File<'r, 'a>,
     pub(super) folder: &'r Folder<'r>,
     pub(super) provided: &'r Provided,
     pub(super) is_coolify: bool,
@@ -62,8 +63,8 @@ impl Sources<'_, '_> {
             Kind::Lost(format!("the Docker socket is refused, because {NODE}; the process runs without it"))
         } else if source == "/" || SYSTEM.iter().any(|folder| is_in(source, folder)) {
             Kind::Lost(format!("this part of the node is not mounted, because {NODE}"))
-        } else if self.service.is_built() && DEPENDENCIES.contains(&last_part(target)) {
-            Kind::Needless("the image has these files")
+        } else if let Some(kind) = code::kind(self.service, self.folder, written) {
+            kind
         } else if !is_path(source) {
             self.volume(written)
         } else if let Some(file) = self.file(source) {
@@ -79,7 +80,8 @@ impl Sources<'_, '_> {
     fn volume(&self, written: &Written) -> Kind {
         let anonymous = || format!("{}-{}", self.service.name, written.target.replace('/', "-"));
         let source = if written.source.is_empty() { anonymous() } else { written.source.clone() };
-        Kind::Volume { source, sub_path: written.sub_path.clone(), is_read_only: written.is_read_only }
+        let Written { is_read_only, starts_empty, .. } = *written;
+        Kind::Volume { source, sub_path: written.sub_path.clone(), is_read_only, starts_empty }
     }
 
     /// A text file of the template or of the folder.
@@ -123,6 +125,15 @@ impl Sources<'_, '_> {
         let Written { source, target, is_read_only, .. } = written;
         let lost = |advice: &str| vec![(target.clone(), Kind::Lost(advice.to_owned()))];
         let names = self.below(source);
+        if self.service.is_proxy() && !names.is_empty() {
+            let is_large =
+                names.len() > MOST_FILES || names.iter().any(|name| self.file(&format!("{source}/{name}")).is_none());
+            match code::of_proxy(self.service, self.file, written, is_large) {
+                Some(Served::Written) => return vec![(target.clone(), self.volume(written))],
+                Some(Served::Code(kind)) => return vec![(target.clone(), kind)],
+                None => {}
+            }
+        }
         let has_extension = |path: &str| {
             last_part(path).rsplit_once('.').is_some_and(|(stem, end)| !stem.is_empty() && !["", "d"].contains(&end))
         };
@@ -130,23 +141,27 @@ impl Sources<'_, '_> {
         if names.is_empty() && !self.is_coolify && has_extension(source) && has_extension(target) {
             return lost(NO_TEXT);
         }
-        let mut words = [source, target].into_iter().flat_map(|path| last_part(path).split(['-', '_', '.']));
         let is_database = databases::is_database(self.service) && target.starts_with("/var/lib/");
         let has_settings = !names.is_empty() && (is_in(target, "/etc") || target.starts_with("/docker-entrypoint"));
-        if !is_read_only && !has_settings && (is_database || words.any(|word| DATA.contains(&word))) {
+        if !is_read_only && !has_settings && (is_database || code::is_for_data(source) || code::is_for_data(target)) {
             // A mounted file is read-only, so the files of a folder that is written to cannot be mounted.
-            let left = names.first().map(|first| {
+            let is_filled =
+                self.service.build.as_ref().is_some_and(|it| code::is_in_image(it, self.folder, source, target));
+            let left = names.first().filter(|_| !is_filled).map(|first| {
                 let advice =
                     format!("the files of this folder, such as {first}, do not arrive; copy them into its volume");
                 (String::new(), Kind::Lost(advice))
             });
             return [(target.clone(), self.volume(written))].into_iter().chain(left).collect();
         }
-        if self.service.is_built() && !has_settings {
-            return lost("this folder is not mounted; copy its files into the image, or mount a named volume");
-        }
         if names.is_empty() && *is_read_only && !source.starts_with('.') {
             return lost("this folder of the host does not exist here; mount a volume, and copy its files into that");
+        }
+        // Dokploy keeps a template's folders in `../files`.
+        if names.is_empty() && is_in(source, "..") && !is_in(source, "../files") && self.folder.path(source).is_none() {
+            let advice =
+                "this folder is outside the current one, so its files are not read; run `app init --from` there";
+            return vec![(target.clone(), self.volume(written)), (String::new(), Kind::Lost(advice.into()))];
         }
         let file = |name: &String| Some((format!("{target}/{name}"), self.file(&format!("{source}/{name}"))?));
         let files = (names.len() <= MOST_FILES).then(|| names.iter().map(file).collect::<Option<Vec<_>>>()).flatten();

@@ -1,0 +1,70 @@
+//! The example that stands in for an env file which a fresh clone lacks, and which of its values can be used. Pure.
+
+use super::interpolation::Text;
+use crate::import::Folder;
+
+const ENDS: [&str; 8] = [".example", ".sample", ".template", ".dist", "-example", "-sample", "_example", ".tpl"];
+/// The env files that hold all variables of an app, so the example of one describes the others. Production comes first.
+const GENERAL: [&str; 7] = [".env.production", ".env.prod", "production.env", "prod.env", ".env.docker", ".env", "env"];
+/// Further examples of those files.
+const GENERAL_EXAMPLES: [&str; 4] = ["example.env", "sample.env", ".env.dev", ".env.development"];
+/// Parts of values that the reader of an example must replace.
+const PLACEHOLDERS: &str = "changeme change-me change_me changethis change-this change_this";
+/// Parts of values that are only right on a developer's machine, or that may be placeholders.
+const DOUBTFUL: &str = "localhost 127.0.0.1 settings.local settings.dev example. your replace xxx < /path/to";
+/// The values for development of a variable whose name has this end, each with the one for production.
+const SWITCHES: [(&str, &str); 3] = [
+    ("DEBUG", "true:false True:False TRUE:FALSE 1:0 on:off yes:no"),
+    ("ENV", "development:production Development:Production local:production dev:prod"),
+    ("ENVIRONMENT", "development:production Development:Production local:production dev:prod"),
+];
+
+/// The path of the example for the missing env file at `path`.
+pub(super) fn find(folder: &Folder<'_>, path: &str) -> Option<String> {
+    let (place, name) = path.split_at(path.rfind('/').map_or(0, |end| end + 1));
+    let is_general = GENERAL.contains(&name) || name == ".env.local";
+    let own = Some(name).filter(|name| *name != ".env");
+    let mut names = Vec::<String>::new();
+    for name in own.into_iter().chain(GENERAL.into_iter().filter(|_| is_general)) {
+        names.extend(ENDS.map(|end| format!("{name}{end}")));
+        names.extend(name.strip_suffix(".env").into_iter().flat_map(|stem| ENDS.map(|end| format!("{stem}{end}.env"))));
+    }
+    names.extend(GENERAL_EXAMPLES.into_iter().filter(|_| is_general).map(str::to_owned));
+    // As in `.envs/.production/.django`, whose counterpart for development is committed.
+    let siblings = ["production", "prod"].into_iter().filter_map(|word| place.strip_suffix('/')?.strip_suffix(word));
+    let siblings = siblings.flat_map(|start| {
+        ["production.example", "production_example", "example", "local", "dev"].map(|it| format!("{start}{it}/{name}"))
+    });
+    names.into_iter().map(|name| format!("{place}{name}")).chain(siblings).find(|path| folder.is_file(path))
+}
+
+fn has_part(text: &str, parts: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
+    parts.split(' ').any(|part| lower.contains(part))
+}
+
+pub(super) fn is_placeholder(text: &str) -> bool {
+    has_part(text, PLACEHOLDERS)
+}
+
+/// The template of the default that an example gives a variable. None for a secret and for a placeholder.
+pub(super) fn default(name: &str, value: &Text) -> Option<String> {
+    let text = value.template.as_str();
+    // Compose takes the comment in `NAME= # what it is` for a value.
+    if text.is_empty() || text.starts_with("# ") || value.is_unknown() {
+        return Some(String::new());
+    }
+    if value.is_secret(name) || is_placeholder(text) || has_part(text, DOUBTFUL) {
+        return None;
+    }
+    let pairs = SWITCHES.iter().filter(|(end, _)| name.ends_with(end)).flat_map(|(_, pairs)| pairs.split(' '));
+    let for_production = pairs.filter_map(|pair| pair.split_once(':')).find(|(old, _)| *old == text);
+    Some(for_production.map_or(text, |(_, new)| new).to_owned())
+}
+
+pub(super) fn remark(example: &str) -> String {
+    format!(
+        "the env file is not here, so the variables of {example} are config vars; its secrets and placeholders are not \
+         copied, and its other values are their defaults, with debugging off, so check those"
+    )
+}

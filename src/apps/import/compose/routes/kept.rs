@@ -1,0 +1,54 @@
+//! What does not work here in a proxy that keeps running as a process. Pure.
+
+use super::super::nginx;
+use super::super::service::Service;
+use super::configured;
+use super::proxies::Proxies;
+
+/// Where Docker answers for the names of containers.
+const DOCKER_RESOLVER: &str = "127.0.0.11";
+const RESOLVER_ADVICE: &str = "is Docker's resolver, which does not exist here, and nginx finds no process by its short \
+    name in DNS; write each process's name into `proxy_pass` without a variable";
+const TLS_ADVICE: &str = "this proxy stays a process, but the edge proxy handles TLS and sends it plain HTTP for the app's \
+    hosts; make it serve every host on port 80, without certificates or a redirect to HTTPS";
+
+pub(super) fn losses(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Vec<String> {
+    let entries = service.environment.entries.iter();
+    let variables = entries.filter(|(_, entry)| has_resolver(&entry.value.template));
+    let mut losses =
+        Vec::from_iter(variables.map(|(name, _)| format!("{DOCKER_RESOLVER} in {name} {RESOLVER_ADVICE}")));
+    if service.is_proxy() || service.program().0 == "openresty" {
+        let text = configured::words(service, proxies);
+        if has_resolver(&text) && asks_resolver(&text) {
+            losses.push(format!("{DOCKER_RESOLVER} in its settings {RESOLVER_ADVICE}"));
+        }
+        let keeps_tls = has_tls(service, proxies) && !nginx::can_lose_tls(service, proxies.folder, proxies.dotenv);
+        losses.extend(keeps_tls.then(|| TLS_ADVICE.to_owned()));
+    }
+    losses
+}
+
+fn has_resolver(text: &str) -> bool {
+    text.split(|letter: char| !letter.is_ascii_digit() && letter != '.').any(|word| word == DOCKER_RESOLVER)
+}
+
+/// nginx asks its resolver only for an address with a variable, or for a server with `resolve`. The variables of a
+/// template, such as `${API}`, are replaced before it starts.
+fn asks_resolver(text: &str) -> bool {
+    let words = Vec::from_iter(text.split([' ', ';']));
+    let has_variable = |pair: &[&str]| pair[0].ends_with("_pass") && pair[1].replace("${", "").contains('$');
+    words.windows(2).any(has_variable) || words.iter().any(|word| ["resolve", "nameserver"].contains(word))
+}
+
+/// Whether it expects to end TLS itself. Behind the edge it would then redirect for ever, or not start.
+pub(super) fn has_tls(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> bool {
+    let text = configured::words(proxy, proxies);
+    match proxy.program().0 {
+        "caddy" => configured::caddyfile(proxy, proxies).is_some_and(super::caddy::has_tls),
+        "traefik" => text.contains("certresolver") || text.contains("redirections"),
+        _ => {
+            text.contains("ssl_certificate ")
+                || (text.contains(" 301 https://") && !text.contains("$http_x_forwarded_proto"))
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The built services of a stack → the app's `build` if they have one image, and else a `build` for each. Pure.
+
+use bko_apps_core::validate::WEB;
+use serde_json::json;
+
+use super::super::build::Build;
+use super::super::service::Service;
+use super::member::Member;
+use super::{File, addresses, databases};
+use crate::import::Plan;
+use crate::import::secret::is_secret;
+
+/// The official images whose servers start as root, and then switch to their own user.
+const SWITCH_USER: [&str; 7] = ["nginx", "httpd", "caddy", "traefik", "wordpress", "drupal", "openresty"];
+/// Programs in a command that only root can run.
+const ROOT_PROGRAMS: &str =
+    "supervisord nginx apache2-foreground apache2ctl cron crond chown gosu su-exec apt-get apk pip";
+/// The bundlers write these variables into the pages, so they are no secrets.
+const PUBLIC: [&str; 5] = ["VITE_", "REACT_APP_", "NEXT_PUBLIC_", "NUXT_PUBLIC_", "PUBLIC_"];
+
+/// Gives the app's image to the built members if it can serve them all. They then get every config var.
+pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
+    let built = Vec::from_iter(members.iter().filter(|member| member.service.is_built()));
+    let Some((first, build)) = built.iter().find_map(|one| Some((one.service, one.service.build.as_ref()?))) else {
+        return;
+    };
+    let is_one = built.iter().all(|one| one.service.origin == first.origin && !databases::is_database(one.service));
+    let has_pulled_web = members.iter().any(|one| one.process == WEB && !one.service.is_built());
+    // Beside a pulled `web`, any process may run the default command of an image without a Procfile.
+    let has_free_names = has_pulled_web && !file.folder.is_file(&build.path("Procfile"));
+    let has_commands = built.iter().all(|one| one.process == WEB || one.command.is_some() || one.entrypoint.is_some());
+    // Without a `web`, the app's image would bring its own.
+    let has_web = members.iter().any(|one| one.process == WEB);
+    if is_one && has_web && (has_commands || has_free_names) && !build.context.starts_with("..") {
+        members.iter_mut().for_each(|member| member.has_app_image = member.service.is_built());
+    }
+}
+
+/// Why a built image is likely to need root, as it has it in Docker. Any other image without a user gets one.
+fn root_reason(member: &Member<'_, '_>, build: &Build) -> Option<String> {
+    let (stage, (program, tag)) = (build.stage.as_ref()?, member.service.program());
+    if let Some(user) = &stage.user {
+        return matches!(user.split(':').next(), Some("root" | "0")).then(|| "its Dockerfile says USER root".into());
+    }
+    // Other images may name a user of their own.
+    let is_official = !stage.base.trim_start_matches("docker.io/").trim_start_matches("library/").contains('/');
+    let is_php_server = program == "php" && (tag.contains("fpm") || tag.contains("apache"));
+    let is_server = SWITCH_USER.contains(&program) || is_php_server || databases::is_database(member.service);
+    if is_server && (is_official || program == "openresty") {
+        return Some(format!("{program} starts as root"));
+    }
+    let own = [&member.entrypoint, &member.command].into_iter().flatten().flat_map(|command| &command.words);
+    let lines = own.chain([&stage.entrypoint]).chain(member.command.is_none().then_some(&stage.command));
+    let mut words = lines.flat_map(|line| line.split([' ', ';', '\n'])).filter_map(|word| word.rsplit("bin/").next());
+    let program = words.find(|word| ROOT_PROGRAMS.split(' ').any(|known| known == *word));
+    let low_port =
+        || Some(format!("it has no USER and exposes port {}", stage.ports.iter().find(|port| **port < 1024)?));
+    program.map(|word| format!("it runs {word}")).or_else(low_port).filter(|_| is_official)
+}
+
+/// Writes how the image of a member is built.
+pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+    let service = member.service;
+    let Some(build) = &service.build else { return };
+    let is_owner = |one: &&Service<'_>| one.origin == service.origin && one.keys.get("build").exists();
+    let owner = [service].into_iter().find(is_owner).or_else(|| file.all.iter().find(is_owner));
+    let own = ["processes", member.process.as_str(), "build"];
+    let place = if member.has_app_image { &own[2..] } else { &own[..] };
+    let from = service.keys.get("build").nodes().last().cloned().unwrap_or_else(|| service.node.clone());
+    if !member.has_app_image {
+        plan.put(&from, place, json!({"context": build.context}));
+    } else if build.context != "." {
+        plan.put(&from, &["subPath"], build.context.as_str());
+    }
+    if build.dockerfile != "Dockerfile" {
+        plan.put(&from, place, json!({"dockerfile": build.dockerfile}));
+    }
+    if let Some(target) = &build.target {
+        plan.put(&from, place, json!({"target": target}));
+    }
+    if let Some(old) = &build.replaces {
+        let new = build.target.as_ref().unwrap_or(&build.dockerfile);
+        from.remark(&format!("{old} is for development, so {new} is built instead"));
+    }
+    write_arguments(owner.unwrap_or(service), place, members, file, plan);
+    if let Some(why) = root_reason(member, build).filter(|_| !service.keys.get("user").exists()) {
+        plan.put(&service.node, &["processes", &member.process, "user"], "root");
+        service.node.remark(&format!("runs as root, because {why}; that needs `bko-install app allow-root`"));
+    }
+    name_the_rest(service);
+}
+
+fn write_arguments(
+    service: &Service<'_>,
+    place: &[&str],
+    members: &[Member<'_, '_>],
+    file: &File<'_, '_>,
+    plan: &mut Plan,
+) {
+    for (name, from, written) in service.keys.get("build").get("args").pairs() {
+        from.take();
+        let value = written.map(|written| file.dotenv.expand(&written)).or_else(|| file.dotenv.get(&name).cloned());
+        let Some((text, value)) = value.and_then(|value| Some((value.plain()?, value))) else {
+            from.remark(&format!(
+                "{name} has no value, so the Dockerfile's default counts; to set it, add it to `build.env`"
+            ));
+            continue;
+        };
+        let is_public = PUBLIC.iter().any(|start| name.starts_with(start));
+        if !is_public && (value.has_secret || is_secret(&name, &text)) {
+            from.leave(&format!(
+                "{name} looks secret; set it as a config var, list it in `build.secrets`, and read it with RUN \
+                 --mount=type=secret,id={name}"
+            ));
+            continue;
+        }
+        if value.is_from_file {
+            from.remark("the value comes from .env, so review `build.env` before you commit");
+        }
+        let text = addresses::in_argument(&from, &name, text, members, plan);
+        plan.put(&from, &[place, &["env", name.as_str()]].concat(), text);
+    }
+}
+
+fn name_the_rest(service: &Service<'_>) {
+    let build = service.keys.get("build");
+    service.keys.get("image").needless("the platform names the image that it builds");
+    build.get("secrets").leave("set each secret as a config var, and list it in `build.secrets`");
+    build.get("ssh").leave("a build has no SSH agent; use a token in `build.secrets`");
+    build.get("platforms").needless("the image is built for the architectures of the nodes");
+}

@@ -1,0 +1,91 @@
+//! What a proxy that stays a process needs here: settings for plain HTTP, and the files of the code behind it. Pure.
+
+use bko_apps_core::validate::WEB;
+use bko_base::shell;
+use serde_json::json;
+
+use super::super::nginx;
+use super::member::{Kind, Member, Mount};
+use super::{File, builds, template};
+use crate::import::{Plan, Volume, words};
+
+/// Where the process that copies the code has the volume.
+const COPY: &str = "/run/copy";
+
+/// Covers a file of settings in the image of a proxy by a mounted copy, if that is to be changed.
+pub(super) fn uncover(member: &mut Member<'_, '_>, file: &File<'_, '_>, is_changed: impl Fn(&str) -> bool) {
+    let build = member.service.build.as_ref().filter(|_| member.service.is_proxy());
+    for (target, text) in build.map(|build| build.settings(file.folder)).unwrap_or_default() {
+        let is_mounted = member.mounts.iter().any(|mount| mount.target == target && mount.text().is_some());
+        if !is_mounted && is_changed(&text) {
+            let kind = Kind::File { text: template::literal(&text), path: None };
+            member.mounts.push(Mount { from: member.service.node.clone(), target, kind });
+        }
+    }
+}
+
+/// Rewrites the settings of an nginx that ends TLS, and drops the mounts of its certificates.
+pub(super) fn remove_tls(member: &mut Member<'_, '_>, file: &File<'_, '_>) {
+    if !nginx::can_lose_tls(member.service, file.folder, file.dotenv) {
+        return;
+    }
+    uncover(member, file, |text| nginx::without_tls(text).is_some());
+    let mut files = Vec::new();
+    for mount in &mut member.mounts {
+        let text = mount.text().and_then(|text| template::plain(text));
+        let Some(plain) = text.as_deref().and_then(nginx::without_tls) else { continue };
+        mount.from.remark("the edge proxy handles TLS, so shpyrd.yaml has a copy of these settings for plain HTTP");
+        mount.set_text(template::literal(&plain.text));
+        files.extend(plain.files);
+    }
+    let settings =
+        Vec::from_iter(member.mounts.iter().filter(|mount| mount.text().is_some_and(|text| text.contains("listen "))));
+    let settings = Vec::from_iter(settings.iter().map(|mount| mount.from.origin()));
+    let has_certificate = |mount: &&Mount<'_>| {
+        let is_read = |path: &String| {
+            path.strip_prefix(&mount.target).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        !mount.target.is_empty() && (files.iter().any(is_read) || mount.target.ends_with("/certbot"))
+    };
+    let unused = Vec::from_iter(member.mounts.iter().filter(has_certificate).map(|mount| mount.from.origin()));
+    for mount in &mut member.mounts {
+        if unused.contains(&mount.from.origin()) && !settings.contains(&mount.from.origin()) {
+            mount.kind = Kind::Needless("the edge proxy gets the certificates");
+        }
+    }
+}
+
+/// Gives a proxy the folders of code that it mounts. A process with the image that has them copies each into a volume,
+/// and runs again with every new image. A volume that is only filled would keep the first release's files.
+pub(super) fn write_copies(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+    for Mount { from, target, kind } in &member.mounts {
+        let Kind::Copied { service, path } = kind else { continue };
+        let Some(owner) = members.iter().find(|other| other.service.name == *service) else {
+            plan.lose(from, &format!("these files are in the image of {service}, which does not run here"));
+            continue;
+        };
+        let identity = format!("{service}:{path}");
+        let name = format!("{}-files", if owner.process == WEB { service } else { &owner.process });
+        let process = plan.short_name("process", &identity, &name);
+        let copier = Member { process: process.clone(), ..owner.without_settings() };
+        builds::write(&copier, members, file, plan);
+        let folder = shell::quote(path);
+        // Folders stay, since the proxy may have mounts at them.
+        let script = format!(
+            "cp -RPf {folder}/. {COPY} && cd {COPY} && find . ! -type d | while IFS= read -r name; do \
+             [ -e {folder}/\"$name\" ] || [ -L {folder}/\"$name\" ] || rm -f \"$name\"; done"
+        );
+        plan.put(
+            from,
+            &["processes", &process],
+            json!({"command": words::literal(&words::in_shell(&script)), "once": true}),
+        );
+        let volume = Volume { identity: &identity, name: &name, size: None };
+        plan.mount(from, &process, &volume, json!({"path": COPY, "fill": false}), false);
+        plan.mount(from, &member.process, &volume, json!({"path": target, "fill": false}), false);
+        plan.append(from, &["processes", &member.process, "after"], process.as_str());
+        from.remark(&format!(
+            "the process {process} copies these files from the image of {service} for each new image"
+        ));
+    }
+}

@@ -1,0 +1,54 @@
+//! Which service becomes `web`, and so gets the app's own host. Pure.
+
+use bko_apps_core::validate::WEB;
+
+use super::super::service::Service;
+use super::super::{jobs, nginx};
+use super::public::Host;
+use super::{File, databases, has_command, names};
+
+/// Words in the names of services that show pages.
+const FRONT_ENDS: [&str; 9] = ["frontend", "front", "client", "ui", "web", "webapp", "www", "site", "spa"];
+
+/// The service that visitors reach before the user's own code: a proxy, or any pulled server if that code has no public
+/// host. A tool such as Adminer only stands beside it.
+pub(super) fn front<'s, 'a>(hosts: &[Host<'s, 'a>]) -> Option<&'s Service<'a>> {
+    let first = hosts.iter().map(|host| host.service).find(|one| one.is_proxy() || !one.is_tool())?;
+    (first.is_proxy() || hosts.iter().all(|host| !host.service.is_built())).then_some(first)
+}
+
+/// Whether a proxy has the host `web` in settings that can be rewritten, so that it can take that name itself.
+fn names_web(proxy: &Service<'_>, file: &File<'_, '_>) -> bool {
+    nginx::settings(proxy, file.folder, file.dotenv).iter().any(|text| names::has_address(text, WEB))
+}
+
+/// One that others reach by this name has it, unless it is own code behind a proxy. Otherwise it is the service in
+/// front, and of a front end and an API the front end.
+pub(super) fn choose<'s, 'a>(
+    file: &File<'s, 'a>,
+    services: &[&'s Service<'a>],
+    hosts: &[Host<'s, 'a>],
+) -> Option<&'s Service<'a>> {
+    let lasting = Vec::from_iter(services.iter().copied().filter(|one| !jobs::runs_once(one, file.all, file.dotenv)));
+    let is_behind = |one: &Service<'_>| {
+        one.is_built()
+            && front(hosts).is_some_and(|proxy| proxy.is_proxy() && proxy.name != one.name && names_web(proxy, file))
+    };
+    let public = || hosts.iter().map(|host| host.service);
+    let own = || {
+        public().filter(|one| one.is_built()).min_by_key(|one| {
+            let is_named = one.name.split(['-', '_']).any(|word| FRONT_ENDS.contains(&word));
+            (!is_named, !one.is_proxy(), public().any(|other| other.name != one.name && other.uses(one)))
+        })
+    };
+    let private = lasting.iter().copied().filter(|one| one.is_built() && !databases::is_database(one));
+    lasting
+        .iter()
+        .copied()
+        .find(|one| one.answers_to(&[WEB]) && !is_behind(one))
+        .or_else(|| public().next().filter(|first| !first.proxied.routes.is_empty()))
+        .or_else(|| front(hosts))
+        .or_else(own)
+        .or_else(|| private.min_by_key(|one| (!one.has_usual_name(), has_command(one))))
+        .or_else(|| public().next())
+}

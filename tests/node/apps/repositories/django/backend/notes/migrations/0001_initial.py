@@ -1,0 +1,18 @@
+"""Creates the table of notes."""
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    initial = True
+    operations = [
+        migrations.CreateModel(
+            name="Note",
+            fields=[
+                ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
+                ("title", models.TextField()),
+                ("upload", models.FileField(upload_to="")),
+                ("copy", models.FileField(upload_to="")),
+            ],
+        ),
+    ]

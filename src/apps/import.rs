@@ -19,6 +19,7 @@ mod folder;
 mod heroku;
 mod node;
 mod note;
+mod placeholder;
 mod plan;
 mod render;
 mod secret;
@@ -33,7 +34,7 @@ use bko_apps_core::foreign_files::{self, Format};
 use indexmap::IndexSet;
 
 use self::choice::Databases;
-use self::compose::project::{Project, found};
+use self::compose::project::{Project, found, others};
 use self::folder::{Folder, IsExecutable, List, Load, load_text};
 use self::node::Node;
 pub(crate) use self::note::{Note, report};
@@ -115,12 +116,15 @@ pub(crate) fn import(request: &Request<'_>, load: Load<'_>) -> Result<Option<Imp
 
 /// The folder's other foreign files. An `app.json` that seems to be another tool's is one, since that is a guess.
 pub(crate) fn unread(read: &[String], load: Load<'_>) -> Vec<String> {
+    unread_in(&Folder::of("", None, load), read, load)
+}
+
+fn unread_in(folder: &Folder<'_>, read: &[String], load: Load<'_>) -> Vec<String> {
     let mut names = Vec::from_iter(foreign_files::find(|name| load_text(load, name)).into_iter().map(|(name, _)| name));
     if !names.contains(&"app.json") && load("app.json").is_some() {
         names.push("app.json");
     }
-    let all =
-        IndexSet::<_>::from_iter(names.into_iter().map(str::to_owned).chain(found::all(&Folder::of("", None, load))));
+    let all = IndexSet::<_>::from_iter(names.into_iter().map(str::to_owned).chain(others::all(folder)));
     all.into_iter().filter(|name| !read.contains(name)).collect()
 }
 
@@ -133,6 +137,7 @@ fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String>
             [] | [(_, Format::Compose), ..] => {
                 let mut folder = Folder::of("", None, load);
                 folder.is_standalone = request.is_standalone;
+                folder.list = request.list;
                 return found::choose(&folder);
             }
             [(file, _), ..] => vec![file],
@@ -168,7 +173,14 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     };
     folder.check()?;
     planned.map_err(|why| format!("{}: {why}", chosen.join(" and ")))?;
-    let unread = unread(&read, load);
+    let unread = unread_in(&folder, &read, load);
+    if request.from.is_empty() && !request.is_standalone {
+        match (&project, sources.first()) {
+            (Some(project), _) => others::name_routes(project, &folder, &mut plan),
+            (None, Some(first)) => others::name_project(&first.top(), &Folder::of("", None, load), &mut plan),
+            (None, None) => {}
+        }
+    }
     let mut imported = plan.finish(request, sources.into_iter().flat_map(Source::notes).collect());
     if imported.image.is_none() && imported.summary.is_none() {
         imported.notes.extend(classic::notes(&imported.text, load));

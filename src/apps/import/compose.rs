@@ -12,11 +12,13 @@ mod exposure;
 mod hosts;
 mod interpolation;
 mod jobs;
+mod local_images;
 mod merged;
 mod nginx;
 mod ports;
 mod probe;
 mod process;
+mod profiles;
 pub(super) mod project;
 mod route;
 mod routes;
@@ -33,9 +35,13 @@ use service::Service;
 use super::{Folder, Node, Plan};
 
 pub(super) fn read(project: &Project, folder: &Folder<'_>, plan: &mut Plan) -> Result<(), String> {
-    let (top, files, dotenv) = (&project.top(), project.files(), project.dotenv.clone());
+    let (top, files, mut dotenv) = (&project.top(), project.files(), project.dotenv.clone());
     let mut all = service::all(project.services()?, &files, folder, &dotenv);
+    local_images::build(&mut all, folder);
     folder.check()?;
+    if folder.service.is_none() {
+        profiles::choose(&all, &top.get("services"), &mut dotenv)?;
+    }
     routes::assign(&mut all, &files, folder, &dotenv);
     stack::mark_development(&mut all, top, folder, &dotenv);
     if all.is_empty() {

@@ -13,6 +13,8 @@ use std::collections::BTreeSet;
 use bko_apps_core::validate::{RELEASE, WEB};
 use bko_apps_core::{mounts, procfile};
 
+use super::placeholder::is_placeholder;
+use super::secret::is_secret;
 use super::{Folder, Node, Plan};
 
 /// The process types that have a command.
@@ -51,6 +53,10 @@ fn has_service(types: &Types) -> bool {
 }
 
 fn set_variable(entry: &Node<'_>, value: &str, plan: &mut Plan) {
+    if is_placeholder(value) && !is_secret(entry.key(), value) {
+        entry.remark("its value is a placeholder, so you must set it");
+        return plan.required(entry, entry.key(), None);
+    }
     if value.contains(".herokuapp.com") {
         entry
             .remark("this refers to a host at Heroku; change it to the new one, also in the config vars that you copy");

@@ -264,6 +264,10 @@ impl Plan {
         name
     }
 
+    pub(super) fn has_addon(&self, kind: AddonKind) -> bool {
+        self.bindings.iter().any(|binding| binding.kind == kind.to_string())
+    }
+
     /// Mounts a volume, which the first deploy makes.
     pub(super) fn volume(&mut self, from: &Node<'_>, process: &str, volume: &Volume<'_>, path: &str) {
         let name = self.volume_name(volume);

@@ -7,12 +7,12 @@ use bko_base::mask::{Masker, variables};
 use regex::Regex;
 
 /// The last words of names that only configure what their other words say, such as `SESSION_DRIVER`.
-const SETTINGS: &str = "AGE ALGORITHM BACKEND DISABLED DOMAIN DRIVER ENABLED ENDPOINT ENGINE EXPIRATION EXPIRES EXPIRY \
-    HEADER ISSUER LENGTH LIFETIME METHOD MINUTES MODE PORT PREFIX PROVIDER SAMESITE SECONDS SECURE STORE STRATEGY \
+const SETTINGS: &str = "AGE ALGORITHM AUDIENCE AUTHORITY BACKEND DISABLED DOMAIN DRIVER ENABLED ENDPOINT ENGINE EXPIRATION EXPIRES EXPIRY \
+    HEADER ISSUER LENGTH LIFETIME METHOD MINUTES MODE PORT PREFIX PROVIDER REALM RESOLVER SAMESITE SCOPE SCOPES SECONDS SECURE STORE STRATEGY \
     TIMEOUT TTL TYPE URI URL";
 
 /// With one of these words in its name, a number is an amount, as that of `MAX_TOKENS` is.
-const AMOUNTS: &str = "BUDGET BYTES COST COUNT DAYS HOURS INTERVAL ITERATIONS LIMIT MAX MAXIMUM MIN MINIMUM MS NUM PER \
+const AMOUNTS: &str = "BUDGET BYTES COST COUNT DAYS EXPIRES HOURS INTERVAL ITERATIONS LIMIT MAX MAXIMUM MIN MINIMUM MS NUM PER \
     RETRIES ROUNDS SECS SIZE THRESHOLD TOKENS VALIDITY WINDOW";
 
 /// The ends of names whose values are secret, however short or plain they are.
@@ -35,10 +35,14 @@ static REFERENCE: LazyLock<Regex> =
 /// Whether a variable's name or its value says so.
 pub(super) fn is_secret(name: &str, value: &str) -> bool {
     let upper = name.to_ascii_uppercase();
-    let is_setting = SETTINGS.split(' ').any(|word| upper.rsplit('_').next() == Some(word));
+    let words = words(name);
+    let is_setting = words.last().is_some_and(|last| SETTINGS.split(' ').any(|word| word == last.as_str()))
+        // An address without a login, and the path of a file, are checked by their look alone.
+        || (upper.ends_with("DSN") && value.contains("://") && !value.contains('@') && !value.contains("key="))
+        || (value.starts_with('/') && [".json", ".pem", ".key", ".crt"].iter().any(|end| value.ends_with(end)));
     let is_amount = value.len() <= 10
         && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
-        && upper.split('_').any(|word| AMOUNTS.split(' ').any(|known| known == word));
+        && words.iter().any(|word| AMOUNTS.split(' ').any(|known| known == word.as_str()));
     let is_random = |part: &&str| {
         part.len() >= 24
             && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=_-".contains(&byte))
@@ -54,6 +58,17 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
         || variables::is_credential(name, value)
         || !variables::secrets_of_urls(value).is_empty()
         || variables::secrets(name, value).iter().any(is_random)
+}
+
+/// The words of a name in capitals, as `JWT`, `EXPIRY` and `MINUTES` are of `Jwt__ExpiryMinutes`.
+fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut follows_small) = (String::new(), false);
+    for letter in name.chars() {
+        spaced.extend((follows_small && letter.is_ascii_uppercase()).then_some('_'));
+        spaced.push(letter.to_ascii_uppercase());
+        follows_small = letter.is_ascii_lowercase();
+    }
+    spaced.split('_').map(str::to_owned).collect()
 }
 
 /// Whether any ordinary value would be a secret under this name.

@@ -6,6 +6,7 @@ mod env_examples;
 mod env_files;
 mod exposure;
 mod folders;
+mod fresh_clones;
 mod limits;
 mod passwords;
 mod paths;

@@ -87,8 +87,17 @@ impl Build {
         let text = |key: Merged<'_>| Some(dotenv.expand(&key.last()?.text()?).template).filter(|text| !text.is_empty());
         let written = text(keys.get_or_short("context")).unwrap_or_else(|| ".".into());
         let file = text(keys.get("dockerfile")).unwrap_or_else(|| "Dockerfile".into());
-        let context = locate(folder, &written);
+        let mut context = locate(folder, &written);
         let path = context.as_ref().filter(|_| !file.starts_with('/')).map(|it| normalized(&format!("{it}/{file}")));
+        // A Dockerfile that reads nothing from its context can be built in its own folder.
+        if let Some((context, path)) = context.as_mut().zip(path.as_ref())
+            && inside(context, path).is_none()
+        {
+            let stages = dockerfile::stages(&folder.mounted_text(path).unwrap_or_default(), &BTreeMap::new());
+            if !stages.is_empty() && stages.iter().all(|stage| stage.copies.is_empty()) {
+                *context = normalized(&format!("{path}/.."));
+            }
+        }
         let dockerfile = context.as_deref().zip(path.as_deref()).and_then(|(context, path)| inside(context, path));
         let obstacle = match (&context, dockerfile) {
             (None, _) => Some("its context is no folder of this repository; name its image in `image` instead"),
@@ -111,6 +120,16 @@ impl Build {
             build.read(folder, &arguments.collect());
         }
         build
+    }
+
+    /// That of the Dockerfile in a folder, if it has one.
+    pub(super) fn of_folder(context: String, folder: &Folder<'_>) -> Option<Self> {
+        let (dockerfile, ignored) = ("Dockerfile".to_owned(), Vec::new());
+        let mut build =
+            Self { context, dockerfile, target: None, obstacle: None, stage: None, replaces: None, ignored };
+        folder.mounted_text(&build.path(&build.dockerfile))?;
+        build.read(folder, &BTreeMap::new());
+        Some(build)
     }
 
     /// The path of a file of the context, from the current folder.

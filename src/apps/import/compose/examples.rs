@@ -2,14 +2,14 @@
 
 use super::interpolation::Text;
 use crate::import::Folder;
+use crate::import::placeholder::is_placeholder;
 
 const ENDS: [&str; 8] = [".example", ".sample", ".template", ".dist", "-example", "-sample", "_example", ".tpl"];
 /// The env files that hold all variables of an app, so the example of one describes the others. Production comes first.
 const GENERAL: [&str; 7] = [".env.production", ".env.prod", "production.env", "prod.env", ".env.docker", ".env", "env"];
 /// Further examples of those files.
-const GENERAL_EXAMPLES: [&str; 4] = ["example.env", "sample.env", ".env.dev", ".env.development"];
-/// Parts of values that the reader of an example must replace.
-const PLACEHOLDERS: &str = "changeme change-me change_me changethis change-this change_this";
+const GENERAL_EXAMPLES: [&str; 6] =
+    ["example.env", "sample.env", "dotenv.example", "dotenv.sample", ".env.dev", ".env.development"];
 /// Parts of values that are only right on a developer's machine, or that may be placeholders.
 const DOUBTFUL: &str = "localhost 127.0.0.1 settings.local settings.dev example. your replace xxx < /path/to";
 /// The values for development of a variable whose name has this end, each with the one for production.
@@ -43,8 +43,10 @@ fn has_part(text: &str, parts: &str) -> bool {
     parts.split(' ').any(|part| lower.contains(part))
 }
 
-pub(super) fn is_placeholder(text: &str) -> bool {
-    has_part(text, PLACEHOLDERS)
+/// What replaces a value that switches development on.
+pub(super) fn for_production(name: &str, text: &str) -> Option<&'static str> {
+    let pairs = SWITCHES.iter().filter(|(end, _)| name.ends_with(end)).flat_map(|(_, pairs)| pairs.split(' '));
+    pairs.filter_map(|pair| pair.split_once(':')).find(|(old, _)| *old == text).map(|(_, new)| new)
 }
 
 /// The template of the default that an example gives a variable. None for a secret and for a placeholder.
@@ -57,9 +59,7 @@ pub(super) fn default(name: &str, value: &Text) -> Option<String> {
     if value.is_secret(name) || is_placeholder(text) || has_part(text, DOUBTFUL) {
         return None;
     }
-    let pairs = SWITCHES.iter().filter(|(end, _)| name.ends_with(end)).flat_map(|(_, pairs)| pairs.split(' '));
-    let for_production = pairs.filter_map(|pair| pair.split_once(':')).find(|(old, _)| *old == text);
-    Some(for_production.map_or(text, |(_, new)| new).to_owned())
+    Some(for_production(name, text).unwrap_or(text).to_owned())
 }
 
 pub(super) fn remark(example: &str) -> String {

@@ -147,6 +147,8 @@ pub(super) struct Dotenv {
     values: BTreeMap<String, Text>,
     /// Those of its example, if it is missing. They count only where the Compose file has no default.
     examples: BTreeMap<String, Text>,
+    /// The path of that example.
+    example_file: Option<String>,
 }
 
 impl Dotenv {
@@ -162,6 +164,7 @@ impl Dotenv {
     }
 
     pub(super) fn add_examples(&mut self, folder: &Folder<'_>, path: &str) {
+        self.example_file.get_or_insert_with(|| path.to_owned());
         let variables = Scope::over(self.clone()).assign_example(folder, path);
         for (name, value) in variables.into_iter().filter(|(_, value)| !value.has_gap) {
             // No key of the Compose file reads this one, and without it no service may start.
@@ -174,6 +177,11 @@ impl Dotenv {
         for (name, value) in &other.examples {
             self.examples.entry(name.clone()).or_insert_with(|| value.clone());
         }
+    }
+
+    /// Where the user sets a variable for the next import. A new `.env` would take the place of its whole example.
+    pub(super) fn file(&self) -> &str {
+        self.example_file.as_deref().unwrap_or(".env")
     }
 
     pub(super) fn set(&mut self, name: &str, value: Text) {
@@ -204,9 +212,10 @@ impl Dotenv {
         if text.has_secret {
             from.leave("this value contains a secret; store the secret in a config var, and refer to it by name");
         } else if text.has_gap {
-            from.leave(
-                "this uses a variable that has no default and is not set in .env; set it there, or write out the value",
-            );
+            from.leave(&format!(
+                "this uses a variable that has no default and is not set in {}; set it there, or write out the value",
+                self.file()
+            ));
         }
         text.plain().filter(|_| !text.has_secret)
     }

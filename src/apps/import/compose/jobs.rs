@@ -117,6 +117,20 @@ fn is_clearly_lasting(service: &Service<'_>, all: &[Service<'_>], dotenv: &Doten
     listens || is_worker || never_ends(&command) || is_addressed()
 }
 
+/// Whether the last step of its command builds scripts or styles, and ends then.
+pub(super) fn builds_assets(service: &Service<'_>, dotenv: &Dotenv) -> bool {
+    let mut command = command_line(service, dotenv);
+    if command.trim().is_empty() {
+        command = service.build.iter().flat_map(|build| &build.stage).map(|stage| stage.command.as_str()).collect();
+    }
+    let last = command.rsplit(['&', ';', '\n']).find(|step| !step.trim().is_empty()).unwrap_or_default();
+    let parts = Vec::from_iter(words(last).filter(|word| !word.is_empty()));
+    let tools = ["run", "yarn", "pnpm", "vite", "ng", "next", "nuxt", "astro"];
+    parts.windows(2).any(|pair| tools.contains(&pair[0]) && pair[1] == "build")
+        && !last.contains("build/")
+        && !parts.iter().any(|word| ["watch", "w", "serve", "start", "preview"].contains(word))
+}
+
 /// Whether a service of a stack is meant to end. A lasting one that is taken for a job would hold the release back.
 pub(super) fn runs_once(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
     if is_awaited(service, all) {
@@ -124,6 +138,9 @@ pub(super) fn runs_once(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dot
     }
     if is_clearly_lasting(service, all, dotenv) {
         return false;
+    }
+    if builds_assets(service, dotenv) {
+        return true;
     }
     let (keys, command) = (&service.keys, command_line(service, dotenv));
     let is_unwatched = setting(&keys.get("exclude_from_hc"), dotenv).is_some_and(|flag| flag == "true");

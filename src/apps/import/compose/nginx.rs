@@ -7,6 +7,9 @@ use super::interpolation::Dotenv;
 use super::service::Service;
 use super::{build, ports, volumes};
 
+/// The variables of larger settings are not followed.
+const MOST_DIRECTIVES: usize = 1000;
+
 /// A directive, or a block with the directives in it at any depth.
 #[derive(Default)]
 struct Directive<'t> {
@@ -121,6 +124,52 @@ pub(super) fn without_tls(text: &str) -> Option<Plain> {
     }
     plain.text.push_str(&text[end..]);
     Some(plain)
+}
+
+/// The value that `set` has surely given a variable when nginx comes to a directive.
+fn value_at<'t>(all: &[Directive<'t>], name: &str, place: &Directive<'_>) -> Option<&'t str> {
+    let is_set = |one: &&Directive<'t>| matches!(one.words[..], ["set", variable, _] if variable == name);
+    let sets = Vec::from_iter(all.iter().filter(is_set));
+    let last = sets.iter().rfind(|one| one.span.start < place.span.start).or(sets.first())?;
+    let mut around = all.iter().filter(|one| one.span.start < last.span.start && last.span.end <= one.span.end);
+    let is_sure = around.all(|block| block.span.contains(&place.span.start));
+    // A later `set` in an `if` may change it.
+    let may_change = all
+        .iter()
+        .filter(|one| one.words[0] == "if")
+        .any(|block| sets.iter().any(|one| block.span.contains(&one.span.start)));
+    (is_sure && !may_change).then(|| last.words[2].trim_matches(['"', '\'']))
+}
+
+/// An address with its variables written out. None if it has a path, which nginx treats differently without variables.
+fn fixed_address(all: &[Directive<'_>], pass: &Directive<'_>) -> Option<String> {
+    let written = pass.words.get(1)?.trim_matches(['"', '\'']);
+    let mut parts = written.strip_suffix("$request_uri").unwrap_or(written).split('$');
+    let mut address = parts.next()?.to_owned();
+    for part in parts {
+        let end = part.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').unwrap_or(part.len());
+        address.extend([value_at(all, &format!("${}", &part[..end]), pass)?, &part[end..]]);
+    }
+    let authority = address.split_once("://").map_or(address.as_str(), |(_, rest)| rest);
+    let is_plain = authority.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-:".contains(&byte));
+    (is_plain && !authority.is_empty()).then_some(address)
+}
+
+/// The settings with a name in each `proxy_pass` that has a variable, so that nginx asks no resolver, and those names.
+/// None if there is no such variable, or if one is not a fixed name.
+pub(super) fn without_variables(text: &str) -> Option<(String, Vec<String>)> {
+    let all = parse(text).filter(|all| all.len() <= MOST_DIRECTIVES)?;
+    let has_variable = |one: &&Directive<'_>| {
+        one.words[0].ends_with("_pass") && one.words.get(1).is_some_and(|it| it.replace("${", "").contains('$'))
+    };
+    let (mut fixed, mut hosts, mut end) = (String::new(), Vec::new(), 0);
+    for pass in all.iter().filter(has_variable) {
+        let address = fixed_address(&all, pass)?;
+        hosts.extend(address.rsplit('/').next().and_then(|it| it.split(':').next()).map(str::to_owned));
+        fixed.extend([text.get(end..pass.span.start)?, pass.words[0], " ", address.as_str(), ";"]);
+        end = pass.span.end;
+    }
+    (!hosts.is_empty()).then(|| (fixed + &text[end..], hosts))
 }
 
 /// Whether it is an nginx that ends TLS in just one file, from which that can be removed.

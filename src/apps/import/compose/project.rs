@@ -5,8 +5,10 @@
 
 pub(in crate::import) mod found;
 mod loader;
+pub(in crate::import) mod others;
 mod paths;
 mod scopes;
+mod unnamed;
 
 use std::collections::BTreeMap;
 

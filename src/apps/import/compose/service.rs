@@ -48,6 +48,8 @@ pub(super) struct Service<'a> {
     pub(super) is_isolated: bool,
     /// Whether it is a server that only the app talks to, so that its ports are published only for development.
     pub(super) is_backing: bool,
+    /// Whether it is a MinIO to which the app sends browsers.
+    pub(super) serves_browsers: bool,
     /// Why it only serves development.
     pub(super) left_out: Option<&'static str>,
 }
@@ -130,6 +132,7 @@ impl<'a> Service<'a> {
             node: keys.first()?,
             is_isolated: false,
             is_backing: false,
+            serves_browsers: false,
             left_out: None,
             environment: Environment::of(&keys, folder, dotenv),
             keys,
@@ -195,7 +198,7 @@ impl<'a> Service<'a> {
         self.environment.addresses(&other.hosts) || needed.any(|(name, _)| name == other.name)
     }
 
-    fn profiles(&self) -> Vec<String> {
+    pub(super) fn profiles(&self) -> Vec<String> {
         self.keys.get("profiles").items().iter().filter_map(Node::text).collect()
     }
 

@@ -7,6 +7,7 @@
 mod addresses;
 mod attributes;
 mod builds;
+mod checks;
 mod commands;
 mod coolify;
 mod databases;
@@ -17,6 +18,7 @@ mod limits;
 mod member;
 mod mounts;
 mod names;
+mod obstacles;
 mod own_code;
 mod passwords;
 mod ports;
@@ -27,10 +29,12 @@ mod reading;
 mod release;
 mod resting;
 mod secrets;
+mod storage;
 mod template;
 #[cfg(test)]
 mod tests;
 mod unset;
+mod values;
 mod variables;
 mod web;
 
@@ -97,24 +101,35 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     }
     mounts::inherit(&mut members);
     members.iter_mut().for_each(|member| proxy::remove_tls(member, file));
+    proxy::remove_resolver(&mut members, file, plan);
     mounts::share_written(&mut members);
     members.iter_mut().for_each(development::settle_command);
     if !(is_template || is_coolify) {
         passwords::generate(&mut members, &hosts, &mut variables);
     }
     let given = databases::replace_by_addons(&mut members, file, is_for_folder, &mut variables, plan)?;
+    if !(is_template || is_coolify) {
+        passwords::settle(&mut members, &hosts, &mut variables);
+    }
     own_code::protect(&mut members, &mut variables);
+    if !(is_template || is_coolify) {
+        values::ask_for_placeholders(&mut members, &mut variables);
+        if !hosts.is_empty() {
+            values::leave_development(&mut members, plan);
+        }
+    }
     own_code::name_missing(&members, file);
-    addresses::replace(&mut members, &hosts, &mut variables);
-    members.iter_mut().for_each(|member| secrets::protect(member, &mut variables));
+    addresses::replace(&mut members, &hosts, is_template || is_coolify, &mut variables, plan);
+    members.iter_mut().for_each(|member| secrets::protect(member, file, &mut variables));
     limits::check(&mut members)?;
     names::rename_hosts(&mut members, file);
     release::choose(&mut members, file);
     builds::share_image(&mut members, file);
-    if members.iter().any(|member| member.service.is_built()) {
-        let lasting = members.iter_mut().filter(|member| member.process != RELEASE && !process::is_once(member, file));
-        lasting.for_each(mounts::add_declared);
+    for member in members.iter_mut().filter(|member| member.process != RELEASE && !process::is_once(member, file)) {
+        mounts::add_uploads(member, file.folder);
+        mounts::add_declared(member);
     }
+    mounts::serve_uploads(&mut members);
     write(file, &mut members, &given, &mut variables, plan);
     public::write(file, &members, &hosts, &mut variables, plan);
     for member in &members {
@@ -130,6 +145,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
         }
     }
     inventory::write(file, &members, plan);
+    obstacles::name(&members, &hosts, file, plan);
     variables.write(&file.top.get("services"), &members, plan)
 }
 

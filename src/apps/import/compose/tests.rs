@@ -2,6 +2,7 @@
 
 mod databases;
 mod development;
+mod services;
 
 use serde_json::{Value, json};
 

@@ -55,8 +55,33 @@ fn a_password_that_the_user_must_know_is_not_generated() {
         "environment: {DB_PASSWORD: $POSTGRES_PASSWORD, DATABASE_URL: $DATABASE_URL}",
         "depends_on: [db]",
     ] {
-        assert!(with_client(client, &[]).0["config"].is_null(), "{client}");
+        let password = &with_client(client, &[]).0["config"]["POSTGRES_PASSWORD"];
+        assert!(password["required"] == true && password["generate"].is_null(), "{client}");
     }
     let (file, _) = with_client("environment: [SECRET_KEY]", &[(".env", "SECRET_KEY=s3cr3t")]);
     assert_eq!(file["config"]["SECRET_KEY"]["required"], true);
+}
+
+#[test]
+fn a_written_password_is_generated_if_every_client_takes_it_from_a_variable() {
+    let with = |password: &str, client: &str| {
+        let server = format!("image: postgis/postgis, environment: {{POSTGRES_PASSWORD: '{password}'}}");
+        import(&[("compose.yaml", &format!("services: {{job: {{image: job, {client}}}, db: {{{server}}}}}"))]).0
+    };
+    for password in ["s3cr3t", "${POSTGRES_PASSWORD:-s3cr3t}"] {
+        let client = "environment: {DB_PASS: s3cr3t, DSN: 'pg://u:s3cr3t@db', CONN: 'Host=db;Password=s3cr3t'}";
+        let file = with(password, client);
+        assert_eq!(file["config"]["POSTGRES_PASSWORD"]["generate"], true);
+        assert_eq!(file["processes"]["job"]["env"]["DSN"], "pg://u:${POSTGRES_PASSWORD}@db");
+        has(&file.to_string(), &[]);
+    }
+    for client in ["depends_on: [db]", "environment: {DB_PASS: s3cr3t}, command: 'load -ps3cr3t'"] {
+        assert_eq!(with("s3cr3t", client)["processes"]["db"]["env"]["POSTGRES_PASSWORD"], "s3cr3t", "{client}");
+    }
+}
+
+#[test]
+fn an_empty_password_of_dotenv_counts_as_unset() {
+    let (file, _) = with_client("environment: {DB_PASSWORD: $POSTGRES_PASSWORD}", &[(".env", "POSTGRES_PASSWORD=")]);
+    assert_eq!(file["config"]["POSTGRES_PASSWORD"]["generate"], true);
 }

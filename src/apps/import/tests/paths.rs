@@ -183,7 +183,14 @@ fn the_resolver_of_docker_is_reported_where_nginx_asks_it() {
     let compose = format!(
         "services: {{{ALL}, proxy: {{image: nginx, ports: ['80:80'], volumes: ['./a.conf:/etc/nginx/conf.d/a.conf']}}}}"
     );
-    for (pass, works) in [("set $to http://api:8000; proxy_pass $to;", false), ("proxy_pass http://api:8000;", true)] {
+    for (pass, works) in [
+        ("set $to http://api:8000; proxy_pass $to/v1;", false),
+        ("set $to http://gone:8000; proxy_pass $to;", false),
+        ("set $to api; if ($arg_a) { set $to ui; } proxy_pass http://$to;", false),
+        ("proxy_pass http://$host;", false),
+        ("set $to http://api:8000; proxy_pass $to;", true),
+        ("proxy_pass http://api:8000;", true),
+    ] {
         let site = format!("server {{ resolver 127.0.0.11 valid=10s; location / {{ {pass} }} }}");
         let files = [("compose.yaml", compose.as_str()), ("a.conf", &site)];
         assert_eq!((is_whole(&files), import(&files).1.contains("Docker's resolver")), (works, !works));

@@ -7,12 +7,12 @@ use serde_json::Value;
 use super::super::interpolation::Dotenv;
 use super::super::merged::{OVERRIDE, RESET};
 use super::paths::{inside, parent};
-use super::{at, defined, items};
+use super::{at, defined, items, others};
 use crate::import::Folder;
 use crate::import::source::Source;
 
 /// Where Compose files lie, the likeliest first.
-const FOLDERS: [&str; 11] =
+pub(super) const FOLDERS: [&str; 11] =
     ["", "docker", "deploy", ".docker", "deployment", "deployments", "compose", "infra", "ops", "devops", ".deploy"];
 /// In the order in which Compose prefers them.
 const USUAL: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
@@ -22,9 +22,11 @@ const OVERRIDES: [&str; 4] =
 /// The words in the name of a file for production, of one that others build on, and of one for anything else.
 const PRODUCTION: [&str; 5] = ["production", "prod", "prd", "deploy", "live"];
 const SHARED: [&str; 2] = ["base", "common"];
-const OTHER: [&str; 8] = ["override", "dev", "development", "local", "staging", "stage", "test", "ci"];
+pub(super) const OTHER: [&str; 8] = ["override", "dev", "development", "local", "staging", "stage", "test", "ci"];
+/// What follows the name of a file that its reader is meant to copy.
+pub(super) const EXAMPLE_ENDS: [&str; 4] = [".example", ".sample", ".dist", ".template"];
 /// Where a repository says how it is started.
-const GUIDES: [&str; 8] = [
+pub(super) const GUIDES: [&str; 8] = [
     "Makefile",
     "justfile",
     "deploy.sh",
@@ -43,10 +45,38 @@ pub(in crate::import) fn choose(folder: &Folder<'_>) -> Result<Vec<Source>, Stri
     if let Some(listed) = of_variable(folder)? {
         return Ok(listed);
     }
-    if let Some(file) = candidates(folder, &PRODUCTION).find(|_| !folder.is_standalone) {
+    let mut chosen = by_name(folder)?;
+    if chosen.is_empty() || folder.is_standalone {
+        return Ok(chosen);
+    }
+    // An overlay may publish what is meant to stay private, so it counts only if the repository runs it.
+    let routed = others::with_routes(folder, &Vec::from_iter(&chosen)).into_iter().find_map(|other| {
+        let (guide, command) = documented(folder, &other.file)?;
+        let is_same = command.files.iter().eq(chosen.iter().map(|source| &source.file).chain([&other.file]));
+        let why = format!("{} has the routes, and is merged in as by the command in {guide}", other.file);
+        is_same.then_some((other, why))
+    });
+    if let Some((other, why)) = routed {
+        let before = chosen.first().and_then(|first| first.why_chosen.clone());
+        chosen.push(other);
+        return Ok(explained(chosen, format!("{why}; {}", before.as_deref().unwrap_or("--from chooses other files"))));
+    }
+    Ok(chosen)
+}
+
+fn by_name(folder: &Folder<'_>) -> Result<Vec<Source>, String> {
+    if let Some(file) =
+        candidates(folder, &PRODUCTION).chain(production_examples(folder)).find(|_| !folder.is_standalone)
+    {
         return for_production(folder, &file);
     }
-    let Some(file) = FOLDERS.iter().find_map(|place| first_of(folder, place, &USUAL)) else { return Ok(Vec::new()) };
+    let example = || {
+        let mut names = USUAL.into_iter().flat_map(examples_of);
+        names.find(|path| !folder.is_standalone && folder.is_file(path))
+    };
+    let Some(file) = FOLDERS.iter().find_map(|place| usual_in(folder, place)).or_else(example) else {
+        return Ok(Vec::new());
+    };
     let base = read(folder, &file)?;
     let Some(overriding) = first_of(folder, &parent(&file), &OVERRIDES) else { return Ok(vec![base]) };
     let overriding = read(folder, &overriding)?;
@@ -63,10 +93,35 @@ pub(in crate::import) fn choose(folder: &Folder<'_>) -> Result<Vec<Source>, Stri
 }
 
 /// All Compose files of the repository that have a known name.
-pub(in crate::import) fn all(folder: &Folder<'_>) -> Vec<String> {
+pub(super) fn with_known_name(folder: &Folder<'_>) -> Vec<String> {
     let usual = FOLDERS.iter().flat_map(|place| USUAL.map(|name| inside(place, name)));
     let words = [PRODUCTION.as_slice(), &SHARED, &OTHER].concat();
-    usual.filter(|path| folder.is_file(path)).chain(candidates(folder, &words)).collect()
+    usual
+        .filter(|path| folder.is_file(path))
+        .chain(candidates(folder, &words))
+        .chain(production_examples(folder))
+        .collect()
+}
+
+pub(super) fn usual_in(folder: &Folder<'_>, place: &str) -> Option<String> {
+    first_of(folder, place, &USUAL)
+}
+
+/// Such as `compose.yml.example` and `compose.example.yml`.
+fn examples_of(name: &str) -> Vec<String> {
+    let (stem, end) = name.rsplit_once('.').unwrap_or((name, ""));
+    EXAMPLE_ENDS.iter().flat_map(|example| [format!("{name}{example}"), format!("{stem}{example}.{end}")]).collect()
+}
+
+/// Such as `compose.prod.yml.example` and `docker-compose.yml.production-example`.
+fn production_examples(folder: &Folder<'_>) -> Vec<String> {
+    let mut names = Vec::new();
+    for (usual, word) in USUAL.into_iter().flat_map(|usual| [(usual, "production"), (usual, "prod")]) {
+        names.extend(examples_of(&usual.replacen('.', &format!(".{word}."), 1)));
+        names.extend(["", "-example", ".example", "-sample"].map(|end| format!("{usual}.{word}{end}")));
+    }
+    names.retain(|path| folder.is_file(path));
+    names
 }
 
 fn read(folder: &Folder<'_>, path: &str) -> Result<Source, String> {
@@ -230,7 +285,7 @@ fn has_any(keys: &Value, wanted: &[&str]) -> bool {
 }
 
 /// Whether Compose could run the file without another one.
-fn is_complete(top: &Value) -> bool {
+pub(super) fn is_complete(top: &Value) -> bool {
     let services = at(top, "services");
     has_any(top, &["include"])
         || defined(top, "services").all(|(_, keys)| {

@@ -12,7 +12,7 @@ use super::super::examples;
 use super::super::interpolation::Dotenv;
 use super::paths::{self, Mover, parent};
 use super::scopes::{self, Scope};
-use super::{MOST_FILES, Part, Project, at, at_mut, defined, items};
+use super::{MOST_FILES, Part, Project, at, at_mut, defined, items, unnamed};
 use crate::import::Folder;
 use crate::import::source::{self, Source};
 
@@ -64,7 +64,8 @@ pub(super) fn load(chosen: &[Source], folder: &Folder<'_>) -> Result<Project, St
     let scope = loader.scope(&Dotenv::default(), &root, &first.env_files);
     let context = Context { folder: root, scope };
     for (position, source) in chosen.iter().enumerate() {
-        let part = loader.file(&Rc::new(source.with(source.value.clone())), &context)?;
+        let value = unnamed::with_builds(source, chosen, folder, &loader.scopes[scope].dotenv, &mut loader.remarks);
+        let part = loader.file(&Rc::new(source.with(value)), &context)?;
         if position == 0 {
             loader.project.first = part;
         }

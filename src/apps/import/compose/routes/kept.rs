@@ -19,13 +19,27 @@ pub(super) fn losses(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Vec<St
         Vec::from_iter(variables.map(|(name, _)| format!("{DOCKER_RESOLVER} in {name} {RESOLVER_ADVICE}")));
     if service.is_proxy() || service.program().0 == "openresty" {
         let text = configured::words(service, proxies);
-        if has_resolver(&text) && asks_resolver(&text) {
+        if has_resolver(&text) && asks_resolver(&text) && !can_lose_resolver(service, proxies) {
             losses.push(format!("{DOCKER_RESOLVER} in its settings {RESOLVER_ADVICE}"));
         }
         let keeps_tls = has_tls(service, proxies) && !nginx::can_lose_tls(service, proxies.folder, proxies.dotenv);
         losses.extend(keeps_tls.then(|| TLS_ADVICE.to_owned()));
     }
     losses
+}
+
+/// Whether it asks no resolver once the variables in its addresses are written out.
+fn can_lose_resolver(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> bool {
+    let texts = nginx::settings(proxy, proxies.folder, proxies.dotenv);
+    let asks = |text: &str| {
+        let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+        asks_resolver(&Vec::from_iter(lines.flat_map(str::split_whitespace)).join(" "))
+    };
+    let asking = Vec::from_iter(texts.iter().filter(|text| asks(text)));
+    proxy.is_proxy()
+        && !asking.is_empty()
+        && texts.iter().any(|text| has_resolver(text))
+        && asking.iter().all(|text| nginx::without_variables(text).is_some_and(|(fixed, _)| !asks(&fixed)))
 }
 
 fn has_resolver(text: &str) -> bool {

@@ -2,6 +2,7 @@
 //! service that uses it can be given the add-on's address and login, or if the user chooses so. Pure.
 
 mod address;
+mod creation;
 mod rewiring;
 mod server;
 
@@ -17,8 +18,8 @@ use super::super::service::Service;
 use super::member::{Kind, Member};
 use super::variables::Variables;
 use super::{File, ports, template};
-use crate::import::Plan;
 use crate::import::choice::{Database, RunsAs};
+use crate::import::{Folder, Plan};
 
 /// The last parts of the names of images whose files are consistent only while they are stopped.
 const PROGRAMS: &str = "mysql mysql-server mariadb percona percona-server mongo mongodb mongodb-community-server \
@@ -77,6 +78,7 @@ fn demand(client: &Member<'_, '_>, own: &Member<'_, '_>, kind: AddonKind) -> Opt
         || SUPERUSER_COMMANDS.split(',').any(|words| line.contains(words));
     match kind {
         _ if shares_volume(own, client) => Some("mounts its files"),
+        _ if own.service.serves_browsers && client.service.is_built() => Some("sends browsers to it"),
         AddonKind::Postgres if is_superuser => Some("needs a superuser, and the add-on's login is none"),
         AddonKind::ObjectBucket
             if is_bucket_setup(client) && (line.contains("anonymous") || line.contains("policy")) =>
@@ -100,6 +102,7 @@ struct Replacement<'r, 's, 'a> {
     given: BTreeSet<String>,
     /// Whether the app is the code in the folder, which the file does not describe.
     is_for_folder: bool,
+    folder: &'r Folder<'r>,
 }
 
 impl Replacement<'_, '_, '_> {
@@ -151,6 +154,15 @@ impl Replacement<'_, '_, '_> {
             server::lack(own, kind).map_or(Ok(()), Err)?;
             for (_, other) in self.members.iter().enumerate().filter(|(position, _)| *position != index) {
                 demand(other, own, kind).map_or(Ok(()), |why| Err(format!("{} {why}", other.service.name)))?;
+            }
+            let clients = self.members.iter().map(|other| other.service).filter(|other| other.uses(own.service));
+            if matches!(kind, AddonKind::Postgres | AddonKind::MariaDb)
+                && let Some(path) = creation::file(clients, self.folder)
+            {
+                return Err(format!(
+                    "{} creates databases or roles, which the add-on's login cannot",
+                    printable::line(&path, 200)
+                ));
             }
         }
         let server = Server::of(own, kind, is_chosen);
@@ -220,7 +232,8 @@ pub(super) fn replace_by_addons(
             printable::line(unknown, 80)
         ));
     }
-    let mut replacement = Replacement { members, gone: BTreeSet::new(), given: BTreeSet::new(), is_for_folder };
+    let mut replacement =
+        Replacement { members, gone: BTreeSet::new(), given: BTreeSet::new(), is_for_folder, folder: file.folder };
     for (index, service, kind) in servers {
         let decision = replacement.decide(index, kind, chosen.get(&service.name).copied());
         let reason = decision.as_ref().err().cloned();

@@ -4,7 +4,7 @@ use super::super::interpolation::Dotenv;
 use super::super::jobs::{self, Role};
 use super::super::service::Service;
 use super::member::Member;
-use super::{coolify, databases};
+use super::{coolify, databases, storage};
 use crate::import::{Folder, Node, words};
 
 /// The last parts of the names of images, and why each is left out.
@@ -36,6 +36,20 @@ const SERVERS: &str = "run dev,yarn dev,pnpm dev,bun dev,start:dev,start:debug,s
                        ng serve,webpack serve,vite --host,nodemon,ts-node-dev,runserver,runserver_plus,flask run,\
                        fastapi dev,artisan serve,dotnet watch,air";
 
+pub(super) const SERVER_ADVICE: &str =
+    "starts a server for development, which is slow and may show errors to visitors; replace it";
+/// The commands that only keep a container open for a developer's shell.
+const IDLE: [&str; 6] =
+    ["tail -f /dev/null", "sleep infinity", "sleep inf", "while true do sleep done", "while sleep do done", ""];
+
+/// Whether a command starts nothing but a shell or an endless wait.
+pub(super) fn is_idle(line: &str) -> bool {
+    let all = line.split([' ', '"', ',', '[', ']', ';', ':', '\n', '\'']).map(|word| word.trim_start_matches("/bin/"));
+    let is_filler = |word: &str| ["", "sh", "bash", "-c", "exec"].contains(&word) || word.parse::<u32>().is_ok();
+    let rest = Vec::from_iter(all.filter(|word| !is_filler(word))).join(" ").to_ascii_lowercase();
+    IDLE.contains(&rest.as_str()) && (!rest.is_empty() || line.contains("sh"))
+}
+
 fn is_among(names: &str, word: &str) -> bool {
     names.split_whitespace().any(|name| name == word)
 }
@@ -48,10 +62,11 @@ fn tool(service: &Service<'_>) -> Option<&'static str> {
 }
 
 fn is_by_hand(service: &Service<'_>, all: &[Service<'_>], dotenv: &Dotenv) -> bool {
-    if !service.is_built() {
-        return false;
-    }
     let name = service.name.to_ascii_lowercase();
+    if !service.is_built() {
+        let is_for_tests = databases::is_database(service) && name.split(['-', '_']).any(|word| word == "test");
+        return is_for_tests && !is_used(service, all);
+    }
     let is_kept_up =
         service.keys.get("restart").nodes().any(|it| it.peek() == "always" || it.peek() == "unless-stopped");
     // A `console` with a port is the app's own page.
@@ -88,7 +103,10 @@ pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, 
         let tool = tool(service).filter(|_| !is_wanted);
         let may_go = has_app && folder.service != Some(service.name.as_str());
         let task = is_by_hand.then_some("a person or CI runs this service; `bko-install app run` runs a command once");
+        let serves_browsers =
+            storage::has_secret_password(service) && storage::browser_variable(service, all, dotenv).is_some();
         let service = &mut all[index];
+        service.serves_browsers = serves_browsers;
         service.is_backing = is_backing;
         service.left_out = tool.or(task).filter(|_| may_go);
         if tool.is_some() {
@@ -101,7 +119,7 @@ pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, 
 
 /// Why a published port of a service only serves development.
 pub(super) fn port(service: &Service<'_>, target: u16) -> Option<&'static str> {
-    if service.is_backing {
+    if service.is_backing && !(service.serves_browsers && target == storage::PORT) {
         return Some("this port is published for development; the app's processes reach the server by its name");
     }
     let has_other = service.keys.get("ports").items().len() > 1 || [9229, 9230].contains(&target);
@@ -123,11 +141,11 @@ pub(super) fn served_port(service: &Service<'_>, target: u16) -> u16 {
     let is_exposed = build.stage.as_ref().is_some_and(|stage| stage.ports.contains(&target));
     let is_told = service.environment.find(&["PORT"]) == Some(target.to_string().as_str()) && !service.is_proxy();
     let own = service.keys.get("command").nodes().last().map(|command| command.peek().to_string());
-    let keeps_command = own.is_some_and(|line| !is_server(&line));
+    let keeps_command = own.is_some_and(|line| !is_server(&line) && !is_idle(&line));
     build.port().filter(|_| !is_exposed && !is_told && !keeps_command).unwrap_or(target)
 }
 
-fn is_server(line: &str) -> bool {
+pub(super) fn is_server(line: &str) -> bool {
     let words = line.split([' ', '"', ',', '[', ']', ';', '\n', '\'']).filter(|word| !word.is_empty());
     let line = format!(" {} ", Vec::from_iter(words).join(" "));
     SERVERS.split(',').any(|server| line.contains(&format!(" {server} ")))
@@ -139,22 +157,26 @@ pub(super) fn settle_command(member: &mut Member<'_, '_>) {
     let (entrypoint, default) =
         build.stage.as_ref().map_or(("", ""), |it| (it.entrypoint.as_str(), it.command.as_str()));
     let is_image_for_development = is_server(entrypoint) || is_server(default) || default.contains("--reload");
-    let advice = "starts a server for development, which is slow and may show errors to visitors; replace it";
     let Some(command) = &mut member.command else {
         if member.entrypoint.is_none() && is_image_for_development {
-            member.service.node.remark(&format!("the command of its Dockerfile {advice}"));
+            member.service.node.remark(&format!("the command of its Dockerfile {SERVER_ADVICE}"));
         }
         return;
     };
     let line = command.words.join(" ");
-    if is_server(&line) {
+    let listens = member.service.route.is_some() || member.service.keys.get("ports").exists();
+    if is_idle(&line) && listens && member.entrypoint.is_none() && !default.is_empty() && !is_idle(default) {
+        command.from.needless("this keeps the container open for a developer, so the image's own command runs instead");
+        member.command = None;
+        settle_command(member);
+    } else if is_server(&line) {
         let is_same_port = words::port(&command.words).is_none_or(|port| build.port() == Some(port));
         // The line may also migrate, and a worker may share the image of a server.
         let is_alone = !line.contains(['&', ';', '\n']) && member.entrypoint.is_none();
         let is_like_default = !default.is_empty() && is_same_port && is_alone;
         let is_worker = line.contains("worker") || member.service.name.contains("worker");
         if is_image_for_development || is_worker || !(build.replaces.is_some() || is_like_default) {
-            return command.from.remark(&format!("this {advice}"));
+            return command.from.remark(&format!("this {SERVER_ADVICE}"));
         } else if is_alone {
             command.from.needless("this starts a server for development, so the image's own command runs instead");
         } else {

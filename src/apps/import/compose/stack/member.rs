@@ -61,6 +61,8 @@ pub(super) enum Kind {
         service: String,
         path: String,
     },
+    /// A `VOLUME` of the image whose files need not be kept.
+    Temporary,
     Needless(&'static str),
     Lost(String),
 }

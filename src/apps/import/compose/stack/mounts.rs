@@ -3,6 +3,7 @@
 mod code;
 mod declared;
 mod source;
+mod uploads;
 mod writable;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use serde_json::json;
 pub(super) use self::code::share_written;
 pub(super) use self::declared::add_declared;
 pub(super) use self::source::is_socket;
+pub(super) use self::uploads::{add_uploads, serve_uploads};
 use super::super::service::Service;
 use super::member::{Kind, Member, Mount};
 use super::variables::Variables;
@@ -249,6 +251,7 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], folder:
         match kind {
             Kind::Copied { .. } => {}
             Kind::Code(_) => from.needless(code::IN_IMAGE),
+            Kind::Temporary => plan.append(from, &["processes", &member.process, "temporaryFolders"], target.as_str()),
             Kind::Needless(why) => from.needless(why),
             Kind::Lost(advice) => plan.lose(from, advice),
             Kind::File { text, path } => {

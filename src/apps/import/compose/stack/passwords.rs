@@ -1,10 +1,13 @@
 //! Generates the secrets that nobody outside a stack needs to know: the passwords with which its services sign in to
 //! each other, and the keys with which an app signs its sessions. Pure.
 
+mod remaining;
+
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+pub(super) use self::remaining::settle;
 use super::member::{Kind, Member};
 use super::public::Host;
 use super::variables::Variables;
@@ -110,7 +113,7 @@ fn whole_variable(text: &str) -> Option<&str> {
     Some(inner.trim_end_matches([':', '-'])).filter(|name| !name.contains([':', '}']))
 }
 
-pub(super) fn generate(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], variables: &mut Variables) {
+fn all(members: &[Member<'_, '_>]) -> Vec<Password> {
     let mut passwords = Vec::<Password>::new();
     for (owner, member) in members.iter().enumerate() {
         let Some(server) = SERVERS.iter().find(|server| has(server.programs, member.service.program().0)) else {
@@ -119,6 +122,11 @@ pub(super) fn generate(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], v
         let keys = server.variables.split(' ').chain([""]).map(|key| Password { server, owner, key: key.to_owned() });
         passwords.extend(keys.filter(|password| password.template(members).is_some()));
     }
+    passwords
+}
+
+pub(super) fn generate(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], variables: &mut Variables) {
+    let passwords = all(members);
     for password in &passwords {
         link(password, members, variables);
     }
@@ -210,7 +218,7 @@ fn only_joins(password: &Password, name: &str, members: &[Member<'_, '_>]) -> bo
 }
 
 /// Replaces a config var, with any default of it, wherever a member reads it.
-fn replace(members: &mut [Member<'_, '_>], name: &str, value: &str) {
+pub(super) fn replace(members: &mut [Member<'_, '_>], name: &str, value: &str) {
     for member in members {
         let commands = [&mut member.entrypoint, &mut member.command, &mut member.check].into_iter().flatten();
         let files = member.mounts.iter_mut().filter_map(|mount| match &mut mount.kind {

@@ -18,8 +18,6 @@ use crate::import::{Node, Plan, amounts};
 
 /// Each port of a range needs its own grant.
 const LONGEST_RANGE: usize = 16;
-/// These get no public host, since the edge proxy speaks only plain HTTP to a process.
-const TLS: [u16; 3] = [443, 8443, 9443];
 /// The ports of databases, whatever the image is called.
 const DATABASES: [u16; 12] = [1433, 1521, 3306, 5432, 6379, 6432, 7687, 9042, 9300, 11211, 26257, 27017];
 const PRIVATE_DATABASE: &str = "the port of a database is not published; the app's processes reach it by its name";
@@ -100,13 +98,27 @@ impl Port<'_> {
     }
 }
 
+/// Such a port gets no public host, since the edge proxy speaks only plain HTTP to a process.
+fn is_tls(service: &Service<'_>, port: u16) -> bool {
+    let is_stated = service.environment.entries.iter().any(|(name, entry)| {
+        let words = Vec::from_iter(entry.value.template.split([' ', '\n', ';']).filter(|word| !word.is_empty()));
+        let number = port.to_string();
+        words.windows(2).any(|pair| pair == ["https_port", number.as_str()])
+            || (name == "ASPNETCORE_HTTPS_PORTS" && words.contains(&number.as_str()))
+            || (name == "ASPNETCORE_URLS"
+                && words.iter().any(|url| url.starts_with("https:") && url.ends_with(&format!(":{port}"))))
+    });
+    port % 1000 == 443 || is_stated || is_named_for(service, Some(port), &["HTTPS", "SSL", "TLS"])
+}
+
 /// The published ports that become public hosts.
 pub(super) fn for_http<'a>(service: &Service<'a>, variables: &mut Variables) -> Vec<Port<'a>> {
     let all = all(service, "ports", variables);
     // Games and name servers use one number for both transports.
     let has_udp = |port: &Port<'_>| all.iter().any(|other| other.is_udp && other.target == port.target);
-    let is_wanted =
-        |port: &&Port<'a>| port.is_public && port.may_be_http(service) && !has_udp(port) && !TLS.contains(&port.target);
+    let is_wanted = |port: &&Port<'a>| {
+        port.is_public && port.may_be_http(service) && !has_udp(port) && !is_tls(service, port.target)
+    };
     all.iter().filter(|_| !databases::is_database(service)).filter(is_wanted).cloned().collect()
 }
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::super::{jobs, process};
 use super::member::Member;
 use super::variables::Variables;
-use super::{File, commands, databases, template};
+use super::{File, checks, commands, databases, template};
 use crate::import::{Node, Plan, amounts};
 
 /// Why a service gets no access to its node.
@@ -78,6 +78,8 @@ pub(super) fn write(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables:
     } else if is_once(member, file) {
         plan.put(&service.node, &at("once"), true);
         service.keys.get("healthcheck").needless("a process that runs once is judged by its exit code");
+    } else if let Some(why) = checks::doubt(member, file) {
+        service.keys.get("healthcheck").needless(&why);
     } else {
         commands::write_check(member, variables, plan);
     }
@@ -112,7 +114,7 @@ fn name_unset_in_image(from: &Node<'_>, file: &File<'_, '_>, variables: &mut Var
     let lacks_part = template::plain(&expanded).is_none() || image.trim().split(['/', ':', '@']).any(str::is_empty);
     if lacks_part {
         for name in unset {
-            plan.lose(from, &format!("the variable {name} has no value; set it in .env"));
+            plan.lose(from, &format!("the variable {name} has no value; set it in {}", file.dotenv.file()));
         }
     }
 }

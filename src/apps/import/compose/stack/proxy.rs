@@ -55,6 +55,33 @@ pub(super) fn remove_tls(member: &mut Member<'_, '_>, file: &File<'_, '_>) {
     }
 }
 
+/// Writes out the variables with which nginx makes Docker's resolver look up a service.
+pub(super) fn remove_resolver(members: &mut [Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+    let services = Vec::from_iter(members.iter().map(|member| member.service));
+    for member in members.iter_mut().filter(|member| member.service.is_proxy()) {
+        if !nginx::settings(member.service, file.folder, file.dotenv).iter().any(|text| text.contains("127.0.0.11")) {
+            continue;
+        }
+        uncover(member, file, |text| nginx::without_variables(text).is_some());
+        for mount in &mut member.mounts {
+            let text = mount.text().and_then(|text| template::plain(text));
+            let Some((fixed, hosts)) = text.as_deref().and_then(nginx::without_variables) else { continue };
+            let is_known = |host: &&String| {
+                services.iter().any(|one| one.answers_to(&[host.as_str()]))
+                    || fixed.contains(&format!("upstream {host} "))
+            };
+            if let Some(host) = hosts.iter().find(|host| !is_known(host)) {
+                let advice =
+                    format!("nginx asks Docker's resolver for {host}, which does not run here; remove that location");
+                plan.lose(&mount.from, &advice);
+                continue;
+            }
+            mount.from.remark("shpyrd.yaml has a copy of these settings, which names the processes without variables");
+            mount.set_text(template::literal(&fixed));
+        }
+    }
+}
+
 /// Gives a proxy the folders of code that it mounts. A process with the image that has them copies each into a volume,
 /// and runs again with every new image. A volume that is only filled would keep the first release's files.
 pub(super) fn write_copies(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {

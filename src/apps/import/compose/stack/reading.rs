@@ -9,7 +9,7 @@ use super::super::examples;
 use super::super::interpolation::{EnvFile, Scope};
 use super::super::routes::coolify_address;
 use super::super::service::Service;
-use super::member::Member;
+use super::member::{Kind, Member};
 use super::mounts::{self, Provided};
 use super::variables::Variables;
 use super::{File, commands, coolify, template, unset};
@@ -37,6 +37,7 @@ impl<'s, 'a> Member<'s, 'a> {
             published: Vec::new(),
         };
         unset::name(service, file, variables);
+        member.read_mounted_env(file, variables);
         let mut scope = Scope::of_service(keys, file.dotenv);
         for from in keys.get("env_file").items() {
             member.read_env_file(&from, file, &mut scope, variables);
@@ -46,6 +47,42 @@ impl<'s, 'a> Member<'s, 'a> {
             member.add_mentioned(variables);
         }
         member
+    }
+
+    /// A mount of source code also brings the `.env` in it, which frameworks read. The image lacks that file unless it is
+    /// committed. Its variables count least, as they do for those frameworks.
+    fn read_mounted_env(&mut self, file: &File<'s, 'a>, variables: &mut Variables) {
+        let folder = file.folder;
+        let named = self.service.keys.get("env_file").items();
+        let named = named.iter().filter_map(|from| from.peek().as_str().or(from.peek()["path"].as_str()));
+        let named = Vec::from_iter(named.filter_map(|path| folder.path(path)));
+        for mount in if self.service.is_proxy() { Vec::new() } else { self.mounts.clone() } {
+            let Kind::Code(source) = &mount.kind else { continue };
+            let Some(path) = folder.path(&format!("{source}/.env")).filter(|path| !named.contains(path)) else {
+                continue;
+            };
+            let is_ignored = |list: Option<String>| {
+                let text = list.and_then(|list| folder.mounted_text(&list)).unwrap_or_default();
+                text.lines().any(|line| [".env", ".env*"].contains(&line.trim().trim_start_matches(['/', '*'])))
+            };
+            let lists = [".gitignore", ".dockerignore"].map(|list| folder.path(&format!("{source}/{list}")));
+            let is_left_out = lists.into_iter().chain([Some(".gitignore".to_owned())]).any(is_ignored);
+            if folder.exists(&path) && !(folder.is_file(&path) && is_left_out) {
+                continue;
+            }
+            let read = Scope::default().read(folder, &path, &mount.from.get("format"));
+            let Some(EnvFile { variables: entries, example }) = read else { continue };
+            let origin =
+                example.as_ref().map_or_else(|| "its variables are imported".into(), |it| examples::remark(it));
+            mount.from.remark(&format!("this mount also brings {path}, which the image lacks: {origin}"));
+            for (name, value) in entries.into_iter().filter(|(name, _)| validate::variable(name).is_ok()) {
+                let value = match example {
+                    None => variables.of_env_file(&self.process, &name, &value),
+                    Some(_) => variables.of_example_file(&self.process, &name, &value),
+                };
+                self.env.insert(name, (mount.from.clone(), value));
+            }
+        }
     }
 
     fn read_env_file(&mut self, from: &Node<'a>, file: &File<'s, 'a>, scope: &mut Scope, variables: &mut Variables) {

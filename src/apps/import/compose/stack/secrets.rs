@@ -3,8 +3,8 @@
 use bko_base::shell;
 
 use super::member::{Kind, Member};
-use super::template;
 use super::variables::Variables;
+use super::{File, mounts, template};
 use crate::import::secret::is_secret;
 use crate::import::{Node, words};
 
@@ -22,6 +22,9 @@ const SECRET_FILES: [&str; 11] = [
     "secret",
     "token",
 ];
+
+/// Words in the names of files of settings that are seldom committed.
+const PRIVATE_WORDS: [&str; 6] = ["firebase", "account", "credential", "secret", "key", "production"];
 
 /// The content of a secret file at `path`, as a required config var. `text` is none if the folder lacks the file.
 pub(super) fn as_config_var(
@@ -72,10 +75,32 @@ fn has_secret_line(text: &str) -> bool {
     })
 }
 
+/// The path of a mounted key, or of settings for production, that a fresh clone lacks because it is not committed.
+fn missing_secret(from: &Node<'_>, file: &File<'_, '_>) -> Option<String> {
+    let written = from.peek().as_str().map(|line| file.dotenv.expand(line).plain());
+    let source = match written {
+        Some(line) => mounts::split(&line?).0.to_owned(),
+        None => file.dotenv.expand(from.peek()["source"].as_str()?).plain()?,
+    };
+    let path = file.folder.path(&source).filter(|path| source.starts_with('.') && !file.folder.exists(path))?;
+    let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+    let is_text = [".json", ".yml", ".yaml", ".toml"].iter().any(|end| name.ends_with(end));
+    let is_secret = [".key", ".pem", ".crt", ".pub", ".env"].iter().any(|end| name.ends_with(end))
+        || name.starts_with(".env.")
+        || (is_text && (is_secret_file(&path, "") || PRIVATE_WORDS.iter().any(|word| name.contains(word))));
+    is_secret.then_some(path)
+}
+
 /// Replaces the secret files that a member mounts from the folder by config vars, and names its other secrets.
-pub(super) fn protect(member: &mut Member<'_, '_>, variables: &mut Variables) {
+pub(super) fn protect(member: &mut Member<'_, '_>, file: &File<'_, '_>, variables: &mut Variables) {
     for mount in &mut member.mounts {
         match &mount.kind {
+            Kind::Lost(_) if !mount.target.is_empty() && !member.service.is_proxy() => {
+                if let Some(path) = missing_secret(&mount.from, file) {
+                    let name = path.rsplit('/').next().unwrap_or_default();
+                    mount.kind = as_config_var(&mount.from, name, &path, Some("\n"), variables);
+                }
+            }
             Kind::File { text, path: Some(path) }
                 if is_secret_file(path, text) || is_secret_file(&mount.target, text) =>
             {

@@ -36,8 +36,10 @@ fn each_service_is_a_process_that_keeps_its_name_and_its_order() {
     let processes = &file["processes"];
     assert_eq!(processes["web"], want);
     assert!(processes["setup"]["once"] == true && processes["setup"]["volumes"][0]["readOnly"] == true);
-    let queue =
-        json!({"image": "rabbitmq", "hostname": "rabbit", "hostNames": ["rabbit"], "temporaryFolders": ["/spool"]});
+    let queue = json!({
+        "image": "rabbitmq", "hostname": "rabbit", "hostNames": ["rabbit"], "temporaryFolders": ["/spool"],
+        "volumes": [{"name": "my-queue-var-lib-rabbitmq", "path": "/var/lib/rabbitmq"}],
+    });
     assert_eq!(processes["my-queue"], queue);
     assert_eq!((summary.whole, summary.root), (true, RootNeed::Yes), "{summary:?}");
 }

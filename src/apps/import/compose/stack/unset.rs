@@ -22,8 +22,9 @@ pub(super) fn name(service: &Service<'_>, file: &File<'_, '_>, variables: &mut V
             for name in gaps.iter().filter(|name| !["", "PWD"].contains(&name.as_str())) {
                 if variables.value_or_default(name).is_none_or(|value| template::plain(&value).is_none()) {
                     from.remark(&format!(
-                        "{name} is not set, and no config var can change this {what}; set it in .env and import \
-                         again, or edit shpyrd.yaml"
+                        "{name} is not set, and no config var can change this {what}; set it in {} and import \
+                         again, or edit shpyrd.yaml",
+                        file.dotenv.file()
                     ));
                 }
             }

@@ -13,7 +13,8 @@ use super::super::routes::coolify_address;
 use super::super::service::Service;
 use super::member::Member;
 use super::{coolify, template};
-use crate::import::secret::is_secret;
+use crate::import::placeholder::is_placeholder;
+use crate::import::secret::{is_for_secret, is_secret};
 use crate::import::{Node, Plan};
 
 /// Defaults within defaults.
@@ -59,7 +60,10 @@ pub(super) struct Variables {
 impl Variables {
     pub(super) fn new(dotenv: &Dotenv, services: &[&Service<'_>], is_coolify: bool) -> Self {
         let mut variables = Self { is_coolify, examples: dotenv.examples().clone(), ..Self::default() };
-        for (name, value) in dotenv.all().iter().filter(|(_, value)| !value.is_unknown()) {
+        // An empty secret waits to be filled in.
+        let is_set =
+            |name: &str, value: &Text| !(value.is_unknown() || (value.template.is_empty() && is_for_secret(name)));
+        for (name, value) in dotenv.all().iter().filter(|(name, value)| is_set(name, value)) {
             let value = if value.is_secret(name) {
                 variables.real.insert(name.clone());
                 variables.hide(name, value, "A secret of .env.")
@@ -132,8 +136,13 @@ impl Variables {
         &self.hidden
     }
 
+    /// Stops asking for a config var.
+    pub(super) fn waive(&mut self, name: &str) {
+        self.declared.remove(name);
+    }
+
     pub(super) fn has_real_value(&self, name: &str) -> bool {
-        self.real.contains(name) && !self.hidden.get(name).is_some_and(|value| examples::is_placeholder(value))
+        self.real.contains(name) && !self.hidden.get(name).is_some_and(|value| is_placeholder(value))
     }
 
     /// The template for a name without a value, which stays unset until the user sets its config var.
@@ -177,6 +186,9 @@ impl Variables {
 
     /// The template for a variable of an `env_file`. A secret must be set as a config var instead.
     pub(super) fn of_env_file(&mut self, process: &str, name: &str, value: &Text) -> String {
+        if value.template.is_empty() && is_for_secret(name) {
+            return self.optional(name, "", 0);
+        }
         if !value.is_secret(name) {
             self.copied.insert(name.to_owned());
             return self.expand(&value.template);

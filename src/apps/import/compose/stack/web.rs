@@ -10,11 +10,26 @@ use super::{File, databases, has_command, names};
 /// Words in the names of services that show pages.
 const FRONT_ENDS: [&str; 9] = ["frontend", "front", "client", "ui", "web", "webapp", "www", "site", "spa"];
 
+/// Those of services that stand beside the pages for visitors.
+const SIDES: [&str; 7] = ["admin", "backoffice", "cms", "docs", "flower", "monitor", "storybook"];
+
+fn is_called(service: &Service<'_>, words: &[&str]) -> bool {
+    service.name.split(['-', '_']).any(|word| words.contains(&word))
+}
+
 /// The service that visitors reach before the user's own code: a proxy, or any pulled server if that code has no public
 /// host. A tool such as Adminer only stands beside it.
 pub(super) fn front<'s, 'a>(hosts: &[Host<'s, 'a>]) -> Option<&'s Service<'a>> {
     let first = hosts.iter().map(|host| host.service).find(|one| one.is_proxy() || !one.is_tool())?;
-    (first.is_proxy() || hosts.iter().all(|host| !host.service.is_built())).then_some(first)
+    if first.is_proxy() || hosts.iter().any(|host| host.service.is_built()) {
+        return first.is_proxy().then_some(first);
+    }
+    // A template names its main host first.
+    let is_back = |one: &Service<'_>| is_called(one, &SIDES) || is_called(one, &["api", "backend"]);
+    let mut others = hosts.iter().filter(|host| host.names.is_empty() && is_back(first)).map(|host| host.service);
+    others
+        .find(|one| !one.is_tool() && !is_back(one) && (is_called(one, &FRONT_ENDS) || one.uses(first)))
+        .or(Some(first))
 }
 
 /// Whether a proxy has the host `web` in settings that can be rewritten, so that it can take that name itself.
@@ -37,8 +52,9 @@ pub(super) fn choose<'s, 'a>(
     let public = || hosts.iter().map(|host| host.service);
     let own = || {
         public().filter(|one| one.is_built()).min_by_key(|one| {
-            let is_named = one.name.split(['-', '_']).any(|word| FRONT_ENDS.contains(&word));
-            (!is_named, !one.is_proxy(), public().any(|other| other.name != one.name && other.uses(one)))
+            let (is_named, is_side) = (is_called(one, &FRONT_ENDS), is_called(one, &SIDES));
+            let is_used = public().any(|other| other.name != one.name && other.uses(one));
+            (!is_named || is_side, !one.is_proxy() || is_side, is_used, is_side)
         })
     };
     let private = lasting.iter().copied().filter(|one| one.is_built() && !databases::is_database(one));

@@ -265,6 +265,8 @@ fn prefers_buildpacks(world: &World) -> bool {
 /// An app whose own image, the image 7, was built in this way.
 fn built_by(strategy: Strategy) -> World {
     let mut world = app(json!({}));
+    let image = reference(&world, "7");
+    world.observed.answers.stores.insert(image, Ok(None));
     request(&mut world, "a");
     finish(&mut world, &Report { digest: Some(digest("7")), strategy: Some(strategy), ..Report::default() });
     world

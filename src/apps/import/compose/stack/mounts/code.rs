@@ -11,8 +11,6 @@ use crate::import::Folder;
 
 pub(super) const IN_IMAGE: &str =
     "this mounts source code for development, and the image has that code; what a process writes there is not kept";
-const NOT_COPIED: &str =
-    "this mounts the app's code, and the Dockerfile does not copy it; add a COPY for it, or the process lacks its code";
 /// The usual names of folders with source code.
 const CODE: &str = "src app apps lib libs packages cmd internal pkg public pages components source";
 /// A folder with one of these files is a project.
@@ -63,7 +61,13 @@ pub(super) fn kind(service: &Service<'_>, folder: &Folder<'_>, written: &Written
         let is_own = build.is_within(&path) || build::inside(&build.context, &path).is_some();
         return match build.has_folder(&path) {
             true => Some(Kind::Code(source.clone())),
-            false => (is_own && !is_proxy).then(|| Kind::Lost(NOT_COPIED.into())),
+            false => (is_own && !is_proxy).then(|| {
+                let way = build::inside(&build.context, &path).filter(|way| !way.is_empty()).unwrap_or(".");
+                Kind::Lost(format!(
+                    "this mounts the app's code, and the Dockerfile does not copy it; add `COPY {way} {target}` and \
+                     the steps that install its dependencies, and import again"
+                ))
+            }),
         };
     }
     let has_files = folder.list.is_none_or(|list| list(&path).iter().any(|name| !last_part(name).starts_with('.')));

@@ -1,0 +1,107 @@
+//! What keeps a stack from working although each of its keys is carried over. Pure.
+
+use super::super::service::Service;
+use super::super::{jobs, local_images};
+use super::member::{Kind, Member};
+use super::public::Host;
+use super::{File, development, storage};
+use crate::import::Plan;
+
+/// The servers for development that answer only for `localhost`.
+const LOCAL_SERVERS: [&str; 5] = ["vite", "ng serve", "webpack serve", "webpack-dev-server", "astro dev"];
+
+/// The commands that start a built member, with the scripts of its repository that those run.
+fn start_lines(member: &Member<'_, '_>, file: &File<'_, '_>) -> Vec<String> {
+    let Some((build, stage)) = member.service.build.as_ref().and_then(|it| Some((it, it.stage.as_ref()?))) else {
+        return Vec::new();
+    };
+    let own = [&member.entrypoint, &member.command].map(|it| it.as_ref().map(|it| it.words.join(" ")));
+    let mut lines = match own {
+        [Some(entrypoint), command] => vec![entrypoint, command.unwrap_or_default()],
+        [None, command] => vec![stage.entrypoint.clone(), command.unwrap_or_else(|| stage.command.clone())],
+    };
+    let line = lines.join(" ");
+    for word in line.split_whitespace().filter(|word| word.ends_with(".sh")).take(4) {
+        let name = word.rsplit('/').next().unwrap_or(word);
+        let copied = stage.copies.iter().map(|it| it.source.as_str()).filter(|source| source.ends_with(name));
+        let text = copied.chain([word, name]).find_map(|path| file.folder.mounted_text(&build.path(path)));
+        // A script that asks for the mode starts another server in production.
+        let text = text.filter(|text| !text.to_ascii_lowercase().contains("prod")).unwrap_or_default();
+        let is_command = |line: &&str| !line.starts_with('#') && !line.starts_with("echo");
+        lines.extend(text.lines().map(str::trim).filter(is_command).map(str::to_owned));
+    }
+    let package = file.folder.mounted_text(&build.path("package.json")).unwrap_or_default();
+    let package = serde_json::from_str::<serde_json::Value>(&package).unwrap_or_default();
+    let all = lines.join(" ");
+    let words = Vec::from_iter(all.split([' ', '"', '\'', ';']));
+    let called = words.windows(2).filter(|pair| ["run", "npm", "yarn", "pnpm"].contains(&pair[0]));
+    lines.extend(called.filter_map(|pair| package["scripts"][pair[1]].as_str()).map(str::to_owned));
+    lines
+}
+
+fn answers_only_locally(service: &Service<'_>, lines: &[String], file: &File<'_, '_>) -> bool {
+    let starts_one = |step: &str| {
+        let step = format!(" {step} ");
+        LOCAL_SERVERS.iter().any(|server| step.contains(&format!(" {server} "))) && !step.contains(" build")
+    };
+    let settings = ["vite.config.ts", "vite.config.js", "vite.config.mjs", "angular.json", "webpack.config.js"];
+    let mut paths = service.build.iter().flat_map(|build| settings.map(|name| build.path(name)));
+    lines.iter().flat_map(|line| line.split(['&', ';'])).any(starts_one)
+        && !lines.iter().any(|line| line.contains("allowed-hosts") || line.contains("disable-host-check"))
+        && !paths.any(|path| file.folder.has_text(&path, "allowedHosts"))
+}
+
+fn name_development(member: &Member<'_, '_>, is_public: bool, file: &File<'_, '_>, plan: &mut Plan) {
+    let (service, lines) = (member.service, start_lines(member, file));
+    let listens = is_public || service.keys.get("ports").exists() || service.keys.get("expose").exists();
+    let command = lines.iter().take(2).rfind(|line| !line.is_empty());
+    if listens && command.is_some_and(|line| development::is_idle(line)) {
+        let advice =
+            "this only keeps a container open for a developer, so nothing listens; give the process a `command`";
+        plan.lose(&service.node, advice);
+    } else if is_public && answers_only_locally(service, &lines, file) {
+        plan.lose(
+            &service.node,
+            "its server for development refuses public host names; build the pages and serve those",
+        );
+    } else if !lines.iter().take(2).any(|line| development::is_server(line))
+        && lines.iter().any(|line| development::is_server(line))
+    {
+        service.node.remark(&format!("its start script {}", development::SERVER_ADVICE));
+    }
+}
+
+/// Whether it builds assets into mounted code, and no other image is made from its Dockerfile, which would have them.
+fn builds_in_vain(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>) -> bool {
+    let dockerfile = |one: &Member<'_, '_>| one.service.build.as_ref().map(|build| build.path(&build.dockerfile));
+    let is_stage = |other: &Member<'_, '_>| {
+        other.service.origin != member.service.origin && dockerfile(other) == dockerfile(member)
+    };
+    jobs::builds_assets(member.service, file.dotenv)
+        && member.mounts.iter().any(|mount| matches!(mount.kind, Kind::Code(_)))
+        && !member.mounts.iter().any(|mount| matches!(mount.kind, Kind::Volume { .. }))
+        && !members.iter().any(is_stage)
+}
+
+pub(super) fn name(members: &[Member<'_, '_>], hosts: &[Host<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+    for member in members {
+        let service = member.service;
+        if service.is_built() {
+            name_development(member, hosts.iter().any(|host| host.service.name == service.name), file, plan);
+        } else if !file.folder.is_standalone && local_images::is_missing(service) {
+            plan.lose(&service.node, "no registry has its image; give the service a `build`, or the image's full name");
+        }
+        if builds_in_vain(member, members, file) {
+            plan.lose(&service.node, "no other process gets what this builds; build it in the Dockerfile of the app");
+        }
+    }
+    for service in file.all.iter().filter(|one| !one.serves_browsers && one.is_started(None, file.dotenv)) {
+        if let Some(name) = storage::browser_variable(service, file.all, file.dotenv) {
+            let advice = format!(
+                "{name} sends browsers to this server, which stays private because its password is no secret; move \
+                 MINIO_ROOT_PASSWORD to .env, and import again"
+            );
+            plan.lose(&service.node, &advice);
+        }
+    }
+}

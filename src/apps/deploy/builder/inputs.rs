@@ -154,7 +154,8 @@ pub(crate) fn stamp_all(top: &Path) -> io::Result<()> {
     walk(top, &mut |path, metadata| if metadata.is_file() { stamp(path) } else { Ok(()) })
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
     use crate::tree::set_mode;

@@ -4,7 +4,8 @@
 //! the image has neither the source nor its dependencies.
 
 mod links;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests;
 
 use std::collections::BTreeSet;

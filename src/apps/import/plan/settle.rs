@@ -95,7 +95,7 @@ impl Plan {
             edits.sort_by_key(|edit| edit.below(&["volumes"]).is_none());
         }
         let mut counts = Counts::default();
-        edits.retain(|edit| counts.add(*edit).map_err(|why| notes.push(edit.origin.note(Kind::Left, &why))).is_ok());
+        edits.retain(|edit| counts.add(edit).map_err(|why| notes.push(edit.origin.note(Kind::Left, &why))).is_ok());
         loop {
             let draft = self.draft(&edits);
             let broken = BTreeSet::from_iter(draft.refused.iter().filter_map(|(edit, _)| edit.defines()));

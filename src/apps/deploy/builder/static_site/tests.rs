@@ -88,6 +88,7 @@ fn no_setting_adds_a_line_to_the_dockerfile() {
 }
 
 #[test]
+#[ignore = "needs find and sed; run make test"]
 fn private_files_are_not_published_under_any_name() {
     let mut files = vec![
         ("index.html", ""),
@@ -113,6 +114,7 @@ fn private_files_are_not_published_under_any_name() {
 }
 
 #[test]
+#[ignore = "needs find and sed; run make test"]
 fn the_apps_own_folder_gives_only_the_types_of_the_web_unless_it_is_named() {
     let web = ".well-known/token Logo.PNG app.js.gz cv.pdf data/a.json get.tar.gz index.html robots.txt";
     let others = "Dockerfile.prod api/app.py db.sqlite docker-compose.yml dump.sql dump.sql.gz package.json server.ts \
@@ -131,6 +133,7 @@ fn the_apps_own_folder_gives_only_the_types_of_the_web_unless_it_is_named() {
 }
 
 #[test]
+#[ignore = "needs find and sed; run make test"]
 fn no_folder_gives_php_or_keys_or_env_files() {
     let public = "env.js id_rsa.pub index.html index.php.html process.env/index.html public.pem";
     let private = "config.PHP config.php.bak config.php~ a.php5 a.phtml id_rsa a/id_ed25519 privkey.pem tls.KEY \
@@ -142,6 +145,7 @@ fn no_folder_gives_php_or_keys_or_env_files() {
 }
 
 #[test]
+#[ignore = "needs find and sed; run make test"]
 fn the_folder_may_be_hidden_but_no_link_may_lead_to_a_hidden_one() {
     let files = [(".output/public/index.html", ""), (".output/public/art", "-> ../../art"), ("art/a.png", "")];
     assert_eq!(published(&files, &["", "named", ".output/public"]).as_deref(), Ok("art/a.png index.html"));

@@ -89,7 +89,7 @@ fn directives(labels: Vec<(&str, &str)>, depth: usize) -> Vec<Directive> {
             None => parts.entry(name).or_default().0 = value,
         }
     }
-    let directive = |(part, (value, inner)): (&str, (&str, Vec<(&str, &str)>))| Directive {
+    let directive = |(part, (value, inner)): (&str, (&str, Vec<_>))| Directive {
         words: [without_numbers(part)].into_iter().chain(value.split_whitespace()).map(str::to_owned).collect(),
         block: Some(directives(inner, depth + 1)),
     };

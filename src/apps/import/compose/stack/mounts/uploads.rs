@@ -13,11 +13,11 @@ const CODE: &str = ".py .js .jsx .ts .tsx .go .rb .php .java .cs .rs .ex .vue .c
 
 /// The folders for uploads in a folder of code. A fresh clone has them, or ignores them.
 fn folders(path: &str, folder: &Folder<'_>) -> Vec<&'static str> {
-    let ignored = folder.mounted_text(&format!("{path}/.gitignore")).unwrap_or_default();
+    let place = |name: &str| if path == "." { name.to_owned() } else { format!("{path}/{name}") };
+    let ignored = folder.mounted_text(&place(".gitignore")).unwrap_or_default();
     let mut found = Vec::<&'static str>::new();
     for name in FOLDERS.split_whitespace() {
-        let place = if path == "." { name.to_owned() } else { format!("{path}/{name}") };
-        let files = folder.list.map(|list| list(&place)).unwrap_or_default();
+        let files = folder.list.map(|list| list(&place(name))).unwrap_or_default();
         let is_ignored = ignored.lines().any(|line| line.trim().trim_matches(['/', '*']) == name);
         let is_code = files.iter().any(|file| CODE.split(' ').any(|end| file.ends_with(end)));
         if (is_ignored || !files.is_empty()) && !is_code && !found.iter().any(|inner| is_in(inner, name)) {

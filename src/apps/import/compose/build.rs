@@ -216,6 +216,22 @@ impl Build {
         })
     }
 
+    /// The folder whose `package.json` the image has in its working folder, from the current folder.
+    pub(super) fn package_folder(&self, folder: &Folder<'_>) -> String {
+        let start = self.stage.as_ref().map_or("", |stage| stage.folder.trim_matches('/'));
+        let origin = |Copied { source, target }: &Copied| {
+            let rest = match target.as_deref().map(|target| target.trim_matches('/')) {
+                Some(target) => inside(target.trim_end_matches("/package.json"), start)?,
+                None => "",
+            };
+            let is_manifest =
+                source.rsplit('/').next().is_some_and(|it| it.starts_with("package") && it.ends_with("json"));
+            let path = self.path(&format!("{source}/{}{rest}", if is_manifest { "../" } else { "" }));
+            folder.is_file(&normalized(&format!("{path}/package.json"))).then_some(path)
+        };
+        self.copies().iter().rev().find_map(origin).unwrap_or_else(|| self.context.clone())
+    }
+
     /// Whether the image has the file or the folder `path` at `target`.
     pub(super) fn has_at(&self, path: &str, target: &str) -> bool {
         let Some(way) = inside(&self.context, path).filter(|way| !self.is_ignored(way)) else { return false };

@@ -32,7 +32,8 @@ pub(super) struct Stage {
     pub(super) entrypoint: String,
     pub(super) command: String,
     pub(super) copies: Vec<Copied>,
-    folder: String,
+    /// Its `WORKDIR`, which is empty if it names none.
+    pub(super) folder: String,
     variables: BTreeMap<String, String>,
 }
 

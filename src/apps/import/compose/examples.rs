@@ -35,7 +35,12 @@ pub(super) fn find(folder: &Folder<'_>, path: &str) -> Option<String> {
     let siblings = siblings.flat_map(|start| {
         ["production.example", "production_example", "example", "local", "dev"].map(|it| format!("{start}{it}/{name}"))
     });
-    names.into_iter().map(|name| format!("{place}{name}")).chain(siblings).find(|path| folder.is_file(path))
+    let found = names.into_iter().map(|name| format!("{place}{name}")).chain(siblings).find(|it| folder.is_file(it))?;
+    // As in Symfony, the file for development may only add a few values to `.env`.
+    let count =
+        |path: &str| folder.mounted_text(path).map_or(0, |text| text.lines().filter(|it| it.contains('=')).count());
+    let (base, is_layer) = (format!("{place}.env"), found.ends_with(".env.dev") || found.ends_with(".env.development"));
+    Some(if is_layer && count(&base) > count(&found) { base } else { found })
 }
 
 fn has_part(text: &str, parts: &str) -> bool {

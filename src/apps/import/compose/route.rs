@@ -1,5 +1,7 @@
 //! How a proxy sends requests to a service. `routes` finds that out. Pure.
 
+use super::nginx::Plain;
+
 /// Where visitors ask for a route. Routes with the same address are parts of one host.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Address {
@@ -40,6 +42,8 @@ pub(super) struct Proxied {
     pub(super) is_replaced: bool,
     /// What else of its labels or its settings does not work here.
     pub(super) losses: Vec<String>,
+    /// The path of its Caddyfile in the container, and the copy that serves any host over plain HTTP.
+    pub(super) plain_caddyfile: Option<(String, Plain)>,
 }
 
 impl Address {

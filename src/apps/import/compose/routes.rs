@@ -12,6 +12,7 @@ mod directives;
 mod kept;
 mod nginx;
 mod nginx_proxy;
+pub(super) mod on_host;
 mod proxies;
 mod settle;
 mod traefik;
@@ -106,8 +107,11 @@ pub(super) fn assign(all: &mut [Service<'_>], files: &Merged<'_>, folder: &Folde
     }
     let proxies = Proxies::new(all, files, folder, dotenv);
     let of_kept = |one: &Service<'_>| if one.proxied.is_replaced { Vec::new() } else { kept::losses(one, &proxies) };
-    let losses = Vec::from_iter(all.iter().map(of_kept));
-    all.iter_mut().zip(losses).for_each(|(service, losses)| service.proxied.losses.extend(losses));
+    let found = Vec::from_iter(all.iter().map(|one| (of_kept(one), kept::plain_caddyfile(one, &proxies))));
+    for (service, (losses, plain)) in all.iter_mut().zip(found) {
+        service.proxied.losses.extend(losses);
+        service.proxied.plain_caddyfile = plain;
+    }
 }
 
 /// What the labels, the variables and the template of each service ask for.
@@ -156,7 +160,7 @@ fn of(
     let is_template = coolify(service).is_some() || proxies.folder.is_file(&proxies.folder.beside("template.toml"));
     let lost_rules = configured::lost_rules(service, proxies, is_template).filter(|_| !is_replaced);
     let losses = if is_replaced { traefik::other_protocols(service, proxies) } else { Vec::new() };
-    (route, Proxied { routes, template_doubt: labels.err(), lost_rules, is_replaced, losses })
+    (route, Proxied { routes, template_doubt: labels.err(), lost_rules, is_replaced, losses, plain_caddyfile: None })
 }
 
 fn for_all_paths(has_path: bool) -> Open {

@@ -78,7 +78,8 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     let is_for_folder = !(is_template || is_coolify || file.folder.is_standalone)
         && services.iter().any(|one| one.addon.is_some())
         && services.iter().all(|one| one.is_tool() && !one.is_built() && !one.is_proxy() && one.route.is_none());
-    let web = web::choose(file, &services, &hosts).filter(|_| !is_for_folder);
+    let local = public::local::hosts(&services, &hosts, &mut variables);
+    let web = web::choose(file, &services, if local.is_empty() { &hosts } else { &local }).filter(|_| !is_for_folder);
     public::name_sites(&mut hosts, web, &mut variables, plan);
 
     let mut provided = mounts::contents(&services, &mut variables);
@@ -100,7 +101,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
         );
     }
     mounts::inherit(&mut members);
-    members.iter_mut().for_each(|member| proxy::remove_tls(member, file));
+    members.iter_mut().for_each(|member| proxy::remove_tls(member, file, plan));
     proxy::remove_resolver(&mut members, file, plan);
     mounts::share_written(&mut members);
     members.iter_mut().for_each(development::settle_command);
@@ -114,7 +115,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     own_code::protect(&mut members, &mut variables);
     if !(is_template || is_coolify) {
         values::ask_for_placeholders(&mut members, &mut variables);
-        if !hosts.is_empty() {
+        if !(hosts.is_empty() && local.is_empty()) {
             values::leave_development(&mut members, plan);
         }
     }
@@ -131,14 +132,15 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     }
     mounts::serve_uploads(&mut members);
     write(file, &mut members, &given, &mut variables, plan);
-    public::write(file, &members, &hosts, &mut variables, plan);
+    public::write(file, &members, &hosts, &local, &mut variables, plan);
+    public::local::write(file, &members, &local, &mut variables, plan);
     for member in &members {
         ports::write(member, &hosts, is_template, &mut variables, plan);
     }
     if is_for_folder {
         file.top.get("services").remark("none of the services is an app, so this folder is built, and runs as web");
         plan.assume(&["processes", WEB], json!({}));
-    } else if hosts.is_empty() {
+    } else if hosts.is_empty() && (local.is_empty() || web.is_none()) {
         file.top.get("services").remark("no service has a public host; to publish one, give its process `sites`");
         if members.iter().any(|member| member.service.is_guarded()) {
             plan.assume(&["exposure"], "internal");

@@ -109,7 +109,7 @@ fn a_front_end_and_an_api_each_get_a_build_and_a_host() {
     assert_eq!(api["env"]["ORIGIN"], "${ORIGIN:-${SHPYRD_APP_URL}}");
     assert_eq!(api["env"]["ALLOWED_HOSTS"], "${ALLOWED_HOSTS:-localhost,${SHPYRD_SITE_API_HOST},${SHPYRD_APP_HOST}}");
 
-    let text = format!("services: {{{}}}", services.replace("/api/v1", ""));
+    let text = format!("services: {{{}}}", services.replace("8000/api/v1", "8001"));
     let summary = with(&request(), &[("compose.yaml", &text)]).unwrap().summary.unwrap();
     has(&summary.unsupported.concat(), &["VITE_API points at your own machine"]);
 }

@@ -106,6 +106,13 @@ impl Plan {
                 notes.extend(draft.notes);
                 return draft.settings;
             }
+            let waits = |edit: &Edit| {
+                let mut orders = edit.changes.iter().filter(|it| it.path.get(2).is_some_and(|key| key == "after"));
+                !is_of_broken(edit) && orders.any(|it| it.value.as_str().is_some_and(|name| broken.contains(name)))
+            };
+            for edit in edits.extract_if(.., |edit| waits(edit)) {
+                notes.push(edit.origin.note(Kind::Left, "the process that it waits for was skipped; see `after`"));
+            }
             for edit in edits.extract_if(.., |edit| is_of_broken(edit)) {
                 if !draft.refused.iter().any(|(refused, _)| refused.origin == edit.origin) {
                     notes.push(

@@ -37,7 +37,7 @@ fn no_line_that_compose_accepts_lets_the_defaults_take_over() {
             of_bytes(&Request { from: &beside, ..request() }, &[(&beside[0], APP), ("../shop/.env", dotenv)]),
         ] {
             let summary = imported.unwrap().summary.unwrap();
-            assert_eq!((summary.images["app"].as_str(), summary.hosts.len()), ("app:2.4", 0), "{dotenv:?}");
+            assert_eq!((summary.images["web"].as_str(), summary.hosts.len()), ("app:2.4", 0), "{dotenv:?}");
         }
     }
 }

@@ -165,7 +165,7 @@ fn a_caddy_that_does_more_stays_a_process() {
         assert!(file["processes"]["web"]["image"] == "caddy" && is_whole, "{handlers}\n{notes}");
         assert_eq!(file["processes"]["api"], json!({"image": "api"}));
     }
-    let (_, notes, is_whole) = behind_caddy("{$HOST}\nfile_server /static/*\nreverse_proxy ui:3000");
+    let (_, notes, is_whole) = behind_caddy("{$HOST} {\nfile_server\n}\nb.example {\nreverse_proxy ui:3000\n}");
     assert!(notes.contains("the edge proxy handles TLS") && !is_whole, "{notes}");
 }
 

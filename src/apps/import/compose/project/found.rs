@@ -68,14 +68,20 @@ fn by_name(folder: &Folder<'_>) -> Result<Vec<Source>, String> {
     if let Some(file) =
         candidates(folder, &PRODUCTION).chain(production_examples(folder)).find(|_| !folder.is_standalone)
     {
-        return for_production(folder, &file);
+        return first_for_production(folder, &file, candidates(folder, &PRODUCTION).collect());
     }
     let example = || {
         let mut names = USUAL.into_iter().flat_map(examples_of);
         names.find(|path| !folder.is_standalone && folder.is_file(path))
     };
     let Some(file) = FOLDERS.iter().find_map(|place| usual_in(folder, place)).or_else(example) else {
-        return Ok(Vec::new());
+        // Such as `compose.traefik.prod.yml`. Beside a usual file it may be optional, so it counts only here.
+        let has = |path: &str, words: &[&str]| path.split(['/', '.', '-', '_']).any(|word| words.contains(&word));
+        let mut all = others::all(folder);
+        all.retain(|path| !folder.is_standalone && has(path, &PRODUCTION) && !has(path, &OTHER));
+        let size = |path: &&String| folder.mounted_text(path).map(|text| text.len());
+        let Some(file) = all.iter().max_by_key(size).cloned() else { return Ok(Vec::new()) };
+        return first_for_production(folder, &file, all);
     };
     let base = read(folder, &file)?;
     let Some(overriding) = first_of(folder, &parent(&file), &OVERRIDES) else { return Ok(vec![base]) };
@@ -190,6 +196,16 @@ fn of_variable(folder: &Folder<'_>) -> Result<Option<Vec<Source>>, String> {
         first.env_files = beside.into_iter().chain([".env".to_owned()]).collect();
     }
     Ok(Some(explained(sources, "COMPOSE_FILE in .env chooses the files; --from chooses others".into())))
+}
+
+/// Reads one of `all` files for production, and names those that remain.
+fn first_for_production(folder: &Folder<'_>, file: &str, mut all: Vec<String>) -> Result<Vec<Source>, String> {
+    let sources = for_production(folder, file)?;
+    all.retain(|path| sources.iter().all(|source| source.file != *path));
+    let (Some(other), Some(why)) = (all.first(), sources.first().and_then(|first| first.why_chosen.clone())) else {
+        return Ok(sources);
+    };
+    Ok(explained(sources, format!("{other} is for production too and is not read, so check which one you run; {why}")))
 }
 
 fn for_production(folder: &Folder<'_>, file: &str) -> Result<Vec<Source>, String> {

@@ -32,6 +32,8 @@ pub(in crate::import) fn all(folder: &Folder<'_>) -> Vec<String> {
     for (stem, end) in [("compose", "yaml"), ("compose", "yml"), ("docker-compose", "yaml"), ("docker-compose", "yml")]
     {
         names.extend(WORDS.split(' ').map(|word| format!("{stem}.{word}.{end}")));
+        let pairs = WORDS.split(' ').flat_map(|word| [format!("{word}.prod"), format!("prod.{word}")]);
+        names.extend(pairs.map(|words| format!("{stem}.{words}.{end}")));
         names.extend(EXAMPLE_ENDS.map(|example| format!("{stem}.{end}{example}")));
     }
     for text in GUIDES.into_iter().filter_map(|guide| folder.mounted_text(guide)) {

@@ -47,7 +47,13 @@ pub(super) fn with_builds(
     let usual = usual.and_then(|path| Source::parse_compose(&path, &folder.mounted_text(&path)?).ok());
     for (name, image) in &unnamed {
         let of_usual = usual.as_ref().map(|usual| at(at(at(&usual.value, "services"), name), "build").clone());
-        let is_app = unnamed.len() == 1 && APPS.contains(&name.as_str()) && dotenv.expand(image).is_unknown();
+        // The variable is the image's own name, and not only its registry or its tag.
+        let whole = dotenv.expand(image).template;
+        let own_name = whole.rsplit('/').next().and_then(|last| last.split(':').next()).unwrap_or_default();
+        let is_app = own_name.starts_with("${")
+            && own_name.ends_with('}')
+            && unnamed.iter().all(|(_, other)| other == image)
+            && unnamed.iter().any(|(name, _)| name.split(['-', '_']).any(|word| APPS.contains(&word)));
         let mut contexts = [format!("./{name}")].into_iter().chain(is_app.then(|| ".".to_owned()));
         let own = contexts.find(|context| folder.is_file(&inside(&place, &format!("{context}/Dockerfile")[2..])));
         let build = of_usual.filter(|build| !build.is_null()).or(own.map(|context| json!(context)));

@@ -1,13 +1,15 @@
 //! The routes of a Caddyfile, and of the labels of caddy-docker-proxy. Pure.
 
 mod handlers;
+pub(super) mod plain;
 
 use std::collections::BTreeMap;
 
 use self::handlers::Handlers;
 use super::super::route::{Address, Route};
 use super::super::service::Service;
-use super::directives::Directive;
+use super::directives::{Directive, named};
+use super::on_host::{Forward, Site, local_port};
 use super::proxies::{Labels, Proxies};
 use super::{Open, Routes, for_all_paths, for_public_names, is_among, known, upstream};
 use crate::import::amounts;
@@ -156,6 +158,28 @@ pub(super) fn has_tls(all: Vec<Directive>) -> bool {
         name.is_some_and(|name| !name.starts_with(['(', '$'])) && port != 80 && !address.starts_with("http://")
     };
     !is_off && sites.iter().filter(|site| site.block.is_some()).flat_map(addresses).any(has_tls)
+}
+
+/// The host names of a Caddyfile's sites. None if one is for every name, or if there is no site. A name that an unset
+/// variable holds is empty.
+pub(super) fn names(all: Vec<Directive>) -> Option<Vec<String>> {
+    let (_, sites) = split(all);
+    let own = sites.iter().filter(|site| site.block.is_some() && !site.name().starts_with('(')).flat_map(addresses);
+    let name = |address| name_and_port(address).0.map(|it| if it.contains(UNSET) { "" } else { it }.to_owned());
+    own.map(name).collect::<Option<Vec<_>>>().filter(|names| !names.is_empty())
+}
+
+/// The sites of a Caddy that runs on the host.
+pub(super) fn on_host(file: &str, all: Vec<Directive>) -> Vec<Site> {
+    let read = |site: &Directive| {
+        let upstreams = named(site.inner(), "reverse_proxy").into_iter().flat_map(Directive::arguments);
+        let forward = |it: handlers::Forward| {
+            Some(Forward { port: local_port(&it.upstream)?, prefix: it.prefix, strip: it.strip })
+        };
+        let forwards = handlers(site).ok().and_then(|it| it.forwards.into_iter().map(forward).collect());
+        Site { file: file.to_owned(), ports: upstreams.filter_map(local_port).collect(), forwards }
+    };
+    split(all).1.iter().map(read).collect()
 }
 
 fn global_options(block: &Directive) -> Open {

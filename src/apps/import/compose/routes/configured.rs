@@ -9,7 +9,7 @@ use super::directives::{self, Directive, Syntax};
 use super::proxies::{Content, Placed, Proxies, is_in};
 use super::settle::settle;
 use super::traefik::{self, Traefiks};
-use super::{Route, Routes, caddy, kept, known, nginx};
+use super::{Route, Routes, caddy, for_public_names, kept, known, nginx};
 
 /// The folders from which nginx and Caddy read their settings.
 const SETTINGS: [&str; 3] = ["/etc/nginx", "/etc/caddy", "/docker-entrypoint.d"];
@@ -95,6 +95,10 @@ pub(super) fn lost_rules(service: &Service<'_>, proxies: &Proxies<'_, '_>, is_te
             "this proxy admits visitors by their address, and here all come from the edge proxy's private one".into(),
         );
     }
+    let names = (program == "caddy" && !is_template).then(|| caddy::names(caddyfile(service, proxies)?)).flatten();
+    if names.is_some_and(|names| for_public_names(names.iter().map(String::as_str)).is_err()) {
+        return Some("this proxy serves only host names of a local network".into());
+    }
     // Without their settings, these serve their files to anybody.
     let has_open_default = ["nginx", "nginx-unprivileged", "openresty", "caddy"].contains(&program);
     if !has_open_default || is_template || service.is_built() {
@@ -150,9 +154,15 @@ fn is_settings(placed: &Placed) -> bool {
     SETTINGS.iter().any(|folder| placed.is_in(folder)) && SETTINGS_ENDS.iter().any(|end| placed.target.ends_with(end))
 }
 
+/// Mounted code may have other files of that name, so the one at the usual path comes first.
+pub(super) fn placed_caddyfile(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<Placed> {
+    let all = proxies.placed(proxy).into_iter().filter(|one| one.target.ends_with("/Caddyfile"));
+    all.max_by_key(|one| one.target == "/etc/caddy/Caddyfile")
+}
+
 /// The Caddyfile that is placed in a service, if it can be read.
 pub(super) fn caddyfile(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<Vec<Directive>> {
-    let file = proxies.placed(proxy).into_iter().rfind(|one| one.target.ends_with("/Caddyfile"))?;
+    let file = placed_caddyfile(proxy, proxies)?;
     directives::parse(&caddy::expanded(&file.text(proxies.folder)?, proxy), Syntax::Caddy)
 }
 

@@ -1,9 +1,10 @@
 //! What does not work here in a proxy that keeps running as a process. Pure.
 
-use super::super::nginx;
+use super::super::nginx::{self, Plain};
+use super::super::ports;
 use super::super::service::Service;
-use super::configured;
 use super::proxies::Proxies;
+use super::{caddy, configured};
 
 /// Where Docker answers for the names of containers.
 const DOCKER_RESOLVER: &str = "127.0.0.11";
@@ -22,10 +23,34 @@ pub(super) fn losses(service: &Service<'_>, proxies: &Proxies<'_, '_>) -> Vec<St
         if has_resolver(&text) && asks_resolver(&text) && !can_lose_resolver(service, proxies) {
             losses.push(format!("{DOCKER_RESOLVER} in its settings {RESOLVER_ADVICE}"));
         }
-        let keeps_tls = has_tls(service, proxies) && !nginx::can_lose_tls(service, proxies.folder, proxies.dotenv);
+        let is_named = names(service, proxies).is_some_and(|names| !names.contains(&String::new()));
+        let keeps_tls = (is_named || has_tls(service, proxies))
+            && !nginx::can_lose_tls(service, proxies.folder, proxies.dotenv)
+            && plain_caddyfile(service, proxies).is_none();
         losses.extend(keeps_tls.then(|| TLS_ADVICE.to_owned()));
     }
     losses
+}
+
+fn names(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<Vec<String>> {
+    (proxy.program().0 == "caddy").then(|| caddy::names(configured::caddyfile(proxy, proxies)?))?
+}
+
+/// The path and the new text of a Caddyfile that serves only its own names, if it can serve any over plain HTTP.
+pub(super) fn plain_caddyfile(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<(String, Plain)> {
+    let is_public = |port| ports::is_public(proxy, port, proxies.dotenv);
+    let has_https = ports::is_listed(proxy, 443, proxies.dotenv);
+    // Without port 443, an unset variable is likely to hold `:80`.
+    names(proxy, proxies).filter(|names| has_https || !names.contains(&String::new()))?;
+    // Pages that only a private port has must not move to a public one.
+    if !ports::is_listed(proxy, 80, proxies.dotenv)
+        || ((has_https || has_tls(proxy, proxies)) && !is_public(443) && is_public(80))
+    {
+        return None;
+    }
+    let file = configured::placed_caddyfile(proxy, proxies)?;
+    let plain = caddy::plain::without_names(&file.text(proxies.folder)?, configured::caddyfile(proxy, proxies)?)?;
+    Some((file.target, plain))
 }
 
 /// Whether it asks no resolver once the variables in its addresses are written out.
@@ -58,7 +83,7 @@ fn asks_resolver(text: &str) -> bool {
 pub(super) fn has_tls(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> bool {
     let text = configured::words(proxy, proxies);
     match proxy.program().0 {
-        "caddy" => configured::caddyfile(proxy, proxies).is_some_and(super::caddy::has_tls),
+        "caddy" => configured::caddyfile(proxy, proxies).is_some_and(caddy::has_tls),
         "traefik" => text.contains("certresolver") || text.contains("redirections"),
         _ => {
             text.contains("ssl_certificate ")

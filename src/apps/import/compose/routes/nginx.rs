@@ -56,11 +56,14 @@ fn block(all: &[Directive], proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> O
     open.unwrap_or_else(|| proxies.publishes(proxy, &[80, 443]))
 }
 
-fn setting(one: &Directive, proxy: &Service<'_>) -> Open {
-    let is_harmless = match (one.name(), &one.arguments()[..]) {
+pub(super) fn is_harmless(one: &Directive) -> bool {
+    match (one.name(), &one.arguments()[..]) {
         ("include", [path]) => INCLUDES.iter().any(|end| path.ends_with(end)),
         ("proxy_set_header", [name, ..]) => is_forwarding_header(name),
         (name, _) => is_among(HARMLESS, name),
-    };
-    known(is_harmless, || format!("the directive {} of {}", one.name(), proxy.name))
+    }
+}
+
+fn setting(one: &Directive, proxy: &Service<'_>) -> Open {
+    known(is_harmless(one), || format!("the directive {} of {}", one.name(), proxy.name))
 }

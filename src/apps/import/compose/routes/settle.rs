@@ -26,7 +26,7 @@ pub(super) fn settle(mut all: Routes) -> Routes {
     let is_needed = |(index, route): &(usize, Route), has_host: bool| {
         let stands_in = |(other_index, other): &(usize, Route)| {
             let is_there = !has_host || other.address.overlaps(&route.address);
-            let covers = other.path.is_empty() || other.path == route.path;
+            let covers = other.path.is_empty() || paths::is_within(&route.path, &other.path);
             other_index == index && other.is_open() && other.port == route.port && is_there && covers
         };
         route.is_open() || !all.iter().any(stands_in)

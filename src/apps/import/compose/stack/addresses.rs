@@ -6,7 +6,8 @@ use serde_json::json;
 use super::member::Member;
 use super::public::Host;
 use super::variables::Variables;
-use super::{passwords, ports, template};
+use super::{development, passwords, ports, template, values};
+use crate::import::placeholder::{is_placeholder, is_placeholder_host};
 use crate::import::secret::is_secret;
 use crate::import::{Node, Plan, amounts};
 
@@ -47,12 +48,40 @@ fn with_public_urls(value: &str, published: &[(u16, String)]) -> String {
     })
 }
 
-/// Adds the public hosts to a list such as Django's, which would refuse every visitor without them.
-fn with_public_hosts(value: &str, hosts: &[Host<'_, '_>]) -> Option<String> {
-    let list = template::plain(value).filter(|list| list.contains("localhost") && !list.contains(['*', '"', '\'']))?;
-    let separator = if list.contains(' ') && !list.contains(',') { " " } else { "," };
-    let added = hosts.iter().map(|host| format!("{separator}${{{}_HOST}}", host.address()));
-    Some(template::literal(&list) + &String::from_iter(added))
+/// Whether a variable lists the hosts for which an app answers, as those of Django and ASP.NET do.
+pub(super) fn is_host_list(name: &str) -> bool {
+    name.replace('_', "").to_ascii_uppercase().ends_with("ALLOWEDHOSTS")
+}
+
+/// Adds the public hosts to such a list, which would refuse every visitor without them.
+fn with_public_hosts(name: &str, value: &str, hosts: &[Host<'_, '_>]) -> Option<String> {
+    let list = template::plain(value).filter(|list| !list.is_empty() && !list.contains(['*', '\'']))?;
+    // Under another name, real hosts may be those that the app calls.
+    let is_own = ["ALLOWED_HOSTS", "DJANGO_ALLOWED_HOSTS", "AllowedHosts"].contains(&name);
+    let is_unreal = |host: &str| host.contains("localhost") || host == "127.0.0.1" || is_placeholder_host(host);
+    let (start, quote, end) = list.strip_suffix("\"]").map_or((list.as_str(), "", ""), |start| (start, "\"", "\"]"));
+    let separator = match list.contains(' ') && !list.contains(',') {
+        _ if list.contains(';') || name.ends_with("AllowedHosts") => ";",
+        true => " ",
+        false => ",",
+    };
+    let added = hosts.iter().map(|host| format!("{quote}{separator}{quote}${{{}_HOST}}", host.address()));
+    let is_readable = list.contains(['"', '[']) != quote.is_empty();
+    (is_readable && (is_own || list.split([',', ';', ' ', '"']).any(is_unreal)))
+        .then(|| format!("{}{}{end}", template::literal(start), String::from_iter(added)))
+}
+
+/// The starts of the variables that a bundler has written into a member's pages, so that their values do not count.
+fn bundled(member: &Member<'_, '_>) -> &'static [&'static str] {
+    let Some(stage) = member.service.build.as_ref().and_then(|build| build.stage.as_ref()) else { return &[] };
+    let line = member.command.as_ref().map_or_else(|| stage.command.clone(), |command| command.words.join(" "));
+    let is_next = line.contains("next start") || stage.copies.iter().any(|it| it.source.contains("next.config"));
+    let is_late = development::is_server(&line) || line.contains("build") || !stage.entrypoint.is_empty();
+    match member.only_serves_files() {
+        true => &["VITE_", "REACT_APP_", "VUE_APP_", "NEXT_PUBLIC_"],
+        false if is_next && !is_late => &["NEXT_PUBLIC_"],
+        false => &[],
+    }
 }
 
 /// Gives the public address to the config vars for which the example of an env file has a local one.
@@ -89,17 +118,29 @@ pub(super) fn replace(
     for member in members.iter_mut().filter(|one| one.service.is_built() || !(is_template || one.service.is_tool())) {
         let is_own = |outer: &u16| member.published.iter().any(|(own, target)| own == outer && own == target);
         let of_others = Vec::from_iter(published.iter().filter(|(outer, _)| !is_own(outer)).cloned());
+        let (bundled, arguments) = (bundled(member), member.service.keys.get("build").get("args").pairs());
         for (name, (from, value)) in &mut member.env {
+            if bundled.iter().any(|start| name.starts_with(start)) && LOCAL.iter().any(|it| value.contains(it)) {
+                if !hosts.is_empty() && arguments.iter().all(|(argument, ..)| argument != name) {
+                    let advice = format!(
+                        "only the build reads {name}, so the pages keep the address that they are built with; add \
+                         `ARG {name}` to the Dockerfile, and the public address to `build.env`"
+                    );
+                    plan.lose(from, &advice);
+                }
+                continue;
+            }
             // A pulled image may have several programs, which reach each other at localhost.
             let is_outward = member.service.is_built() || has_word(name, FOR_VISITORS) || has_word(name, OWN);
             let published = if is_outward { &published } else { &of_others };
             let is_listener = ["ASPNETCORE", "BIND", "LISTEN", "HEALTH"].iter().any(|word| name.contains(word));
-            let changed = match name.ends_with("ALLOWED_HOSTS") {
-                true => with_public_hosts(value, hosts).filter(|_| !hosts.is_empty()),
+            let changed = match is_host_list(name) {
+                true => with_public_hosts(name, value, hosts).filter(|_| !hosts.is_empty()),
                 false => Some(with_public_urls(value, published)).filter(|new| new != value && !is_listener),
             };
             if let Some(changed) = changed {
-                from.remark(&format!("{name} was for your own machine, so it gets the public address"));
+                let why = if is_host_list(name) { "would refuse visitors" } else { "was for your own machine" };
+                from.remark(&format!("{name} {why}, so it gets the public address"));
                 *value = changed;
             } else if has_word(name, FOR_VISITORS) && value.contains("://localhost") && !hosts.is_empty() {
                 plan.lose(from, &format!("{name} sends visitors to their own machine; write a public address there"));
@@ -119,18 +160,37 @@ pub(super) fn in_argument(
     members: &[Member<'_, '_>],
     plan: &mut Plan,
 ) -> String {
+    if values::placeholder_host(name, &value, members).is_some() || (is_placeholder(&value) && value.contains("://")) {
+        plan.lose(from, &format!("{name} has only a placeholder; write the public address into `build.env`"));
+        return value;
+    }
     let Some((port, path)) = LOCAL.iter().find_map(|local| split_port(value.strip_prefix(local)?)) else {
+        if has_word(name, FOR_VISITORS) && value.contains("://localhost") {
+            plan.lose(from, &format!("{name} points at your own machine; write the public address into `build.env`"));
+        }
         return value;
     };
     let owner = members.iter().find_map(|member| {
         let (_, target) = member.published.iter().find(|(outer, _)| *outer == port)?;
         Some((&member.process, *target))
     });
+    // Only a front end on the app's own host can use a path of that host.
+    let is_of_web = members.iter().filter(|member| member.process == WEB).any(|web| {
+        web.service.keys.get("build").get("args").pairs().iter().any(|(_, own, _)| own.origin() == from.origin())
+    });
+    let is_for_browsers = FOR_BROWSERS.iter().any(|start| name.starts_with(start));
+    let is_bare_api = ["", "/"].contains(&path) && is_of_web && is_for_browsers && has_word(name, "API BACKEND SERVER");
+    if let Some((process, target)) = owner.filter(|(process, _)| is_bare_api && *process != WEB) {
+        let prefix = format!("/_{process}");
+        plan.append(from, &["processes", process, "paths"], json!({"path": prefix, "strip": true, "port": target}));
+        from.remark(&format!(
+            "{name} was for your own machine, so it is {prefix}, which leads to {process}; if the code needs a whole \
+             URL, write the public one into `build.env`"
+        ));
+        return prefix + path;
+    }
     let is_word = |first: &&str| !first.is_empty() && first.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    match owner
-        .zip(path.split('/').nth(1).filter(is_word))
-        .filter(|_| FOR_BROWSERS.iter().any(|start| name.starts_with(start)))
-    {
+    match owner.zip(path.split('/').nth(1).filter(is_word)).filter(|_| is_for_browsers) {
         Some(((process, target), prefix)) => {
             if process != WEB {
                 plan.append(

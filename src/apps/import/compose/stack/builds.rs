@@ -6,12 +6,14 @@ use serde_json::json;
 use super::super::build::Build;
 use super::super::service::Service;
 use super::member::Member;
-use super::{File, addresses, databases};
+use super::{File, addresses, databases, obstacles};
 use crate::import::Plan;
 use crate::import::secret::is_secret;
 
 /// The official images whose servers start as root, and then switch to their own user.
-const SWITCH_USER: [&str; 7] = ["nginx", "httpd", "caddy", "traefik", "wordpress", "drupal", "openresty"];
+const SWITCH_USER: [&str; 6] = ["nginx", "httpd", "caddy", "traefik", "wordpress", "drupal"];
+/// The servers of other publishers that start as root.
+const ROOT_IMAGES: [&str; 2] = ["openresty", "frankenphp"];
 /// Programs in a command that only root can run.
 const ROOT_PROGRAMS: &str =
     "supervisord nginx apache2-foreground apache2ctl cron crond chown gosu su-exec apt-get apk pip";
@@ -37,7 +39,7 @@ pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
 }
 
 /// Why a built image is likely to need root, as it has it in Docker. Any other image without a user gets one.
-fn root_reason(member: &Member<'_, '_>, build: &Build) -> Option<String> {
+fn root_reason(member: &Member<'_, '_>, build: &Build, file: &File<'_, '_>) -> Option<String> {
     let (stage, (program, tag)) = (build.stage.as_ref()?, member.service.program());
     if let Some(user) = &stage.user {
         return matches!(user.split(':').next(), Some("root" | "0")).then(|| "its Dockerfile says USER root".into());
@@ -46,13 +48,16 @@ fn root_reason(member: &Member<'_, '_>, build: &Build) -> Option<String> {
     let is_official = !stage.base.trim_start_matches("docker.io/").trim_start_matches("library/").contains('/');
     let is_php_server = program == "php" && (tag.contains("fpm") || tag.contains("apache"));
     let is_server = SWITCH_USER.contains(&program) || is_php_server || databases::is_database(member.service);
-    if is_server && (is_official || program == "openresty") {
+    if (is_server && is_official) || ROOT_IMAGES.contains(&program) {
         return Some(format!("{program} starts as root"));
     }
     let own = [&member.entrypoint, &member.command].into_iter().flatten().flat_map(|command| &command.words);
     let lines = own.chain([&stage.entrypoint]).chain(member.command.is_none().then_some(&stage.command));
     let mut words = lines.flat_map(|line| line.split([' ', ';', '\n'])).filter_map(|word| word.rsplit("bin/").next());
     let program = words.find(|word| ROOT_PROGRAMS.split(' ').any(|known| known == *word));
+    let script = obstacles::start_lines(member, file);
+    let mut steps = script.iter().filter(|line| !line.contains("||")).flat_map(|line| line.split(' ').take(2));
+    let program = program.or_else(|| steps.find(|word| ["chown", "gosu", "su-exec"].contains(word)));
     let low_port =
         || Some(format!("it has no USER and exposes port {}", stage.ports.iter().find(|port| **port < 1024)?));
     program.map(|word| format!("it runs {word}")).or_else(low_port).filter(|_| is_official)
@@ -83,7 +88,7 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &
         from.remark(&format!("{old} is for development, so {new} is built instead"));
     }
     write_arguments(owner.unwrap_or(service), place, members, file, plan);
-    if let Some(why) = root_reason(member, build).filter(|_| !service.keys.get("user").exists()) {
+    if let Some(why) = root_reason(member, build, file).filter(|_| !service.keys.get("user").exists()) {
         plan.put(&service.node, &["processes", &member.process, "user"], "root");
         service.node.remark(&format!("runs as root, because {why}; that needs `bko-install app allow-root`"));
     }

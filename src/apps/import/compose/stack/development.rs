@@ -27,6 +27,9 @@ const TOOLS: [(&str, &str); 4] = [
 /// Servers that only the app talks to, beside the databases.
 const BACKING: &str = "rabbitmq kafka cp-kafka zookeeper cp-zookeeper redpanda nats activemq meilisearch typesense solr \
                        qdrant weaviate chroma minio pgbouncer kibana opensearch-dashboards ollama gotenberg";
+/// Those that collect metrics, logs and traces. They have no login.
+const COLLECTORS: &str = "prometheus alertmanager pushgateway loki promtail tempo mimir alloy victoria-metrics cadvisor \
+                          zipkin";
 /// Own code whose name ends with one of these words is run by a person or by CI.
 const BY_HAND: &str = "test tests e2e playwright cypress lint storybook shell console makemigrations";
 /// Those of debuggers, of live reloading, and of the servers of Angular and Vite.
@@ -52,6 +55,15 @@ pub(super) fn is_idle(line: &str) -> bool {
 
 fn is_among(names: &str, word: &str) -> bool {
     names.split_whitespace().any(|name| name == word)
+}
+
+fn is_collector(service: &Service<'_>) -> bool {
+    let program = service.program().0;
+    is_among(COLLECTORS, program) || program.ends_with("exporter") || service.image.contains("jaegertracing/")
+}
+
+pub(super) fn is_monitor(service: &Service<'_>) -> bool {
+    is_collector(service) || service.program().0.starts_with("grafana")
 }
 
 /// Why it is a tool for developers. A team may build one itself, and then often calls its service like it.
@@ -96,7 +108,7 @@ pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, 
         let service = &all[index];
         let is_backing = match databases::is_database(service) {
             true => has_own_code || is_used(service, all),
-            false => has_own_code && is_among(BACKING, service.program().0),
+            false => has_own_code && (is_among(BACKING, service.program().0) || is_collector(service)),
         };
         // A proxy does not start without a server that its settings name, and a template's route is meant.
         let is_wanted = service.route.is_some() && service.proxied.routes.is_empty();

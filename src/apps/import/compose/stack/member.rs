@@ -97,6 +97,21 @@ impl<'a> Member<'_, 'a> {
         }
     }
 
+    /// Whether it is a built web server with no start script, so that no code of the app reads its variables.
+    pub(super) fn only_serves_files(&self) -> bool {
+        let Some((build, stage)) = self.service.build.as_ref().and_then(|it| Some((it, it.stage.as_ref()?))) else {
+            return false;
+        };
+        let line =
+            |own: &Option<Words<'_>>, default: &str| own.as_ref().map_or(default.to_owned(), |it| it.words.join(" "));
+        let line = format!("{} {}", line(&self.entrypoint, &stage.entrypoint), line(&self.command, &stage.command));
+        let is_server = match line.split_whitespace().find(|word| *word != "npx") {
+            Some(program) => ["nginx", "caddy", "serve", "http-server"].contains(&program),
+            None => self.service.is_proxy(),
+        };
+        is_server && !line.contains('&') && !build.copies_to("/docker-entrypoint.d")
+    }
+
     /// The words of its commands, and the contents of its files.
     pub(super) fn texts(&self) -> impl Iterator<Item = &String> {
         let commands = [&self.entrypoint, &self.command, &self.check].into_iter().flatten();

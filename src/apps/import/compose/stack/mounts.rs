@@ -3,6 +3,7 @@
 mod code;
 mod declared;
 mod source;
+mod sqlite;
 mod uploads;
 mod writable;
 

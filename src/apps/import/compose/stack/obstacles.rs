@@ -10,8 +10,27 @@ use crate::import::Plan;
 /// The servers for development that answer only for `localhost`.
 const LOCAL_SERVERS: [&str; 5] = ["vite", "ng serve", "webpack serve", "webpack-dev-server", "astro dev"];
 
+fn below(folder: &str, name: &str) -> String {
+    if folder == "." { name.to_owned() } else { format!("{folder}/{name}") }
+}
+
+/// Angular's settings for production, if they send browsers to their own machine.
+fn local_settings(service: &Service<'_>, file: &File<'_, '_>) -> Option<String> {
+    let build = service.build.as_ref()?;
+    let (root, dockerfile) =
+        (build.package_folder(file.folder), file.folder.mounted_text(&build.path(&build.dockerfile))?);
+    // A step such as `npm run build:docker` or `ng build --configuration=docker` chooses other settings.
+    let steps = dockerfile.lines().filter(|line| line.starts_with("RUN")).filter_map(|line| line.split_once("build"));
+    let chosen = steps.flat_map(|(_, rest)| rest.split(|letter: char| !letter.is_ascii_alphanumeric()));
+    let ends = chosen.chain(["prod", "production"]).map(|name| format!(".{name}")).chain([String::new()]);
+    let mut paths = ends.map(|end| below(&root, &format!("src/environments/environment{end}.ts")));
+    let (text, path) = paths.find_map(|path| Some((file.folder.mounted_text(&path)?, path)))?;
+    let is_local = |line: &str| line.split_once("://localhost").is_some_and(|(start, _)| !start.contains(['/', '*']));
+    text.lines().any(|line| is_local(line) && !line.contains(['|', '?'])).then_some(path)
+}
+
 /// The commands that start a built member, with the scripts of its repository that those run.
-fn start_lines(member: &Member<'_, '_>, file: &File<'_, '_>) -> Vec<String> {
+pub(super) fn start_lines(member: &Member<'_, '_>, file: &File<'_, '_>) -> Vec<String> {
     let Some((build, stage)) = member.service.build.as_ref().and_then(|it| Some((it, it.stage.as_ref()?))) else {
         return Vec::new();
     };
@@ -20,7 +39,7 @@ fn start_lines(member: &Member<'_, '_>, file: &File<'_, '_>) -> Vec<String> {
         [Some(entrypoint), command] => vec![entrypoint, command.unwrap_or_default()],
         [None, command] => vec![stage.entrypoint.clone(), command.unwrap_or_else(|| stage.command.clone())],
     };
-    let line = lines.join(" ");
+    let (line, root) = (lines.join(" "), build.package_folder(file.folder));
     for word in line.split_whitespace().filter(|word| word.ends_with(".sh")).take(4) {
         let name = word.rsplit('/').next().unwrap_or(word);
         let copied = stage.copies.iter().map(|it| it.source.as_str()).filter(|source| source.ends_with(name));
@@ -30,11 +49,11 @@ fn start_lines(member: &Member<'_, '_>, file: &File<'_, '_>) -> Vec<String> {
         let is_command = |line: &&str| !line.starts_with('#') && !line.starts_with("echo");
         lines.extend(text.lines().map(str::trim).filter(is_command).map(str::to_owned));
     }
-    let package = file.folder.mounted_text(&build.path("package.json")).unwrap_or_default();
+    let package = file.folder.mounted_text(&below(&root, "package.json")).unwrap_or_default();
     let package = serde_json::from_str::<serde_json::Value>(&package).unwrap_or_default();
     let all = lines.join(" ");
     let words = Vec::from_iter(all.split([' ', '"', '\'', ';']));
-    let called = words.windows(2).filter(|pair| ["run", "npm", "yarn", "pnpm"].contains(&pair[0]));
+    let called = words.windows(2).filter(|pair| ["run", "npm", "yarn", "pnpm", "bun"].contains(&pair[0]));
     lines.extend(called.filter_map(|pair| package["scripts"][pair[1]].as_str()).map(str::to_owned));
     lines
 }
@@ -44,8 +63,9 @@ fn answers_only_locally(service: &Service<'_>, lines: &[String], file: &File<'_,
         let step = format!(" {step} ");
         LOCAL_SERVERS.iter().any(|server| step.contains(&format!(" {server} "))) && !step.contains(" build")
     };
-    let settings = ["vite.config.ts", "vite.config.js", "vite.config.mjs", "angular.json", "webpack.config.js"];
-    let mut paths = service.build.iter().flat_map(|build| settings.map(|name| build.path(name)));
+    let settings = "vite.config.ts vite.config.js vite.config.mjs vite.config.mts angular.json webpack.config.js";
+    let root = service.build.as_ref().map(|build| build.package_folder(file.folder)).unwrap_or_default();
+    let mut paths = settings.split(' ').map(|name| below(&root, name));
     lines.iter().flat_map(|line| line.split(['&', ';'])).any(starts_one)
         && !lines.iter().any(|line| line.contains("allowed-hosts") || line.contains("disable-host-check"))
         && !paths.any(|path| file.folder.has_text(&path, "allowedHosts"))
@@ -64,6 +84,8 @@ fn name_development(member: &Member<'_, '_>, is_public: bool, file: &File<'_, '_
             &service.node,
             "its server for development refuses public host names; build the pages and serve those",
         );
+    } else if let Some(path) = local_settings(service, file).filter(|_| is_public && member.only_serves_files()) {
+        plan.lose(&service.node, &format!("{path} sends visitors to their own machine; write a public address there"));
     } else if !lines.iter().take(2).any(|line| development::is_server(line))
         && lines.iter().any(|line| development::is_server(line))
     {

@@ -31,6 +31,8 @@ pub(super) struct Port<'a> {
     is_udp: bool,
     /// Whether it is bound to an address that anybody reaches.
     is_public: bool,
+    /// Whether it has a number on an address that only the host or its network reaches.
+    is_local: bool,
 }
 
 fn range(text: &str) -> Option<RangeInclusive<u16>> {
@@ -71,6 +73,7 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
         target: development::served_port(service, target),
         published: first.and_then(|first| first.checked_add(target - start)),
         is_udp: protocol == "udp",
+        is_local: !is_public && first.is_some() && development::port(service, target).is_none() && !service.is_isolated,
         is_public: is_public
             && development::port(service, target).is_none()
             && !service.is_isolated
@@ -94,7 +97,8 @@ impl Port<'_> {
         // An image without root listens on a high port, as in `25:2500`, so the host's port tells the protocol.
         let is_other = self.published.is_some_and(|port| port < 1024 && port != 443 && !may_be_http(port));
         let is_named = is_named_for(service, Some(self.target), &OTHER_PROTOCOLS);
-        !self.is_udp && !is_other && !is_named && may_be_http(self.target)
+        let is_media = service.program().0 == "livekit-server" && self.target == 7881;
+        !self.is_udp && !is_other && !is_named && !is_media && may_be_http(self.target)
     }
 }
 
@@ -116,10 +120,25 @@ pub(super) fn for_http<'a>(service: &Service<'a>, variables: &mut Variables) -> 
     let all = all(service, "ports", variables);
     // Games and name servers use one number for both transports.
     let has_udp = |port: &Port<'_>| all.iter().any(|other| other.is_udp && other.target == port.target);
+    // A server for calls keeps its HTTP port behind a proxy, and publishes those for media over both transports.
+    let has_media = all.iter().any(|port| port.is_udp && port.is_public)
+        && all.iter().any(|port| port.is_local && port.may_be_http(service))
+        && !service.is_proxy();
     let is_wanted = |port: &&Port<'a>| {
-        port.is_public && port.may_be_http(service) && !has_udp(port) && !is_tls(service, port.target)
+        let is_raw = has_udp(port) || (has_media && !USUAL.contains(&port.target));
+        port.is_public && port.may_be_http(service) && !is_raw && !is_tls(service, port.target)
     };
     all.iter().filter(|_| !databases::is_database(service)).filter(is_wanted).cloned().collect()
+}
+
+/// The ports that would become public hosts on a public address.
+pub(super) fn local_for_http<'a>(service: &Service<'a>, variables: &mut Variables) -> Vec<Port<'a>> {
+    let is_wanted = |port: &Port<'a>| port.is_local && port.may_be_http(service) && !is_tls(service, port.target);
+    all(service, "ports", variables)
+        .into_iter()
+        .filter(is_wanted)
+        .filter(|_| !databases::is_database(service))
+        .collect()
 }
 
 /// The listed port that most likely serves HTTP, whoever reaches it.
@@ -179,6 +198,8 @@ pub(super) fn write(
                 from.needless(why);
             } else if is_twin(&port) {
                 from.needless("the edge proxy serves the pages of port 80 over HTTPS");
+            } else if port.is_local && plan.has_loss_at(&from) {
+                break;
             } else if !is_public || (is_template && published.is_none()) {
                 from.needless("this port has no public address and number, so only the app's processes reach it");
             } else if databases::is_database(service) || DATABASES.contains(&target) {

@@ -24,8 +24,27 @@ pub(super) fn uncover(member: &mut Member<'_, '_>, file: &File<'_, '_>, is_chang
     }
 }
 
-/// Rewrites the settings of an nginx that ends TLS, and drops the mounts of its certificates.
-pub(super) fn remove_tls(member: &mut Member<'_, '_>, file: &File<'_, '_>) {
+/// Puts the copy of a Caddyfile in its place.
+fn replace_caddyfile(member: &mut Member<'_, '_>, target: &str, new: &str, plan: &mut Plan) {
+    let (node, text) = (&member.service.node, template::literal(new));
+    let remark = "the edge proxy handles TLS and host names, so shpyrd.yaml has a copy of the Caddyfile for any host";
+    match member.mounts.iter_mut().find(|mount| mount.target == target) {
+        Some(mount) if mount.text().is_some_and(|old| template::plain(old).is_some()) => mount.set_text(text),
+        None if member.service.is_built() => {
+            let kind = Kind::File { text, path: None };
+            member.mounts.push(Mount { from: node.clone(), target: target.to_owned(), kind });
+        }
+        _ => return plan.lose(node, "the edge proxy handles TLS, so make the Caddyfile serve every host on port 80"),
+    }
+    node.remark(remark);
+}
+
+/// Rewrites the settings of an nginx or a Caddy that ends TLS, and drops the mounts of its certificates.
+pub(super) fn remove_tls(member: &mut Member<'_, '_>, file: &File<'_, '_>, plan: &mut Plan) {
+    if let Some((target, plain)) = &member.service.proxied.plain_caddyfile {
+        replace_caddyfile(member, target, &plain.text, plan);
+        return drop_certificates(member, &plain.files);
+    }
     if !nginx::can_lose_tls(member.service, file.folder, file.dotenv) {
         return;
     }
@@ -38,8 +57,14 @@ pub(super) fn remove_tls(member: &mut Member<'_, '_>, file: &File<'_, '_>) {
         mount.set_text(template::literal(&plain.text));
         files.extend(plain.files);
     }
-    let settings =
-        Vec::from_iter(member.mounts.iter().filter(|mount| mount.text().is_some_and(|text| text.contains("listen "))));
+    drop_certificates(member, &files);
+}
+
+fn drop_certificates(member: &mut Member<'_, '_>, files: &[String]) {
+    let is_settings = |mount: &&Mount<'_>| {
+        mount.target.ends_with("/Caddyfile") || mount.text().is_some_and(|text| text.contains("listen "))
+    };
+    let settings = Vec::from_iter(member.mounts.iter().filter(is_settings));
     let settings = Vec::from_iter(settings.iter().map(|mount| mount.from.origin()));
     let has_certificate = |mount: &&Mount<'_>| {
         let is_read = |path: &String| {

@@ -1,5 +1,6 @@
 //! Which services get a public host. A service gets one only if the file shows that anybody could reach it. Pure.
 
+pub(super) mod local;
 mod paths;
 
 use bko_apps_core::validate::WEB;
@@ -12,7 +13,7 @@ use super::super::service::Service;
 use super::member::Member;
 use super::variables::{APP_ADDRESS, Variables};
 use super::web::front;
-use super::{File, has_command, ports};
+use super::{File, development, has_command, ports};
 use crate::import::{Node, Plan, amounts, words};
 
 const BY_PATH: &str =
@@ -23,6 +24,9 @@ const REPLACED: &str =
 
 const BEHIND: &str = "this service runs as web and has no public HTTP port, so the app has `exposure: internal`, and \
                       visitors reach only its sites; another service gets the app's own host only if none is called web";
+
+const MONITOR: &str = "this monitoring tool is public, and may have no login or a default one; set a password, or give \
+                       it a site with `access: authenticated`";
 
 /// A template's wish for a public host.
 pub(super) struct Route<'s, 'a> {
@@ -68,6 +72,11 @@ impl<'s, 'a> Host<'s, 'a> {
         self.service.name == service.name && self.port == port
     }
 
+    /// Whether it, or one of its paths, leads to a service.
+    fn reaches(&self, service: &Service<'_>) -> bool {
+        self.service.name == service.name || self.paths.iter().any(|path| path.service.name == service.name)
+    }
+
     /// The start of the variables that hold its URL and its name.
     pub(super) fn address(&self) -> String {
         match &self.site {
@@ -96,13 +105,13 @@ pub(super) fn hosts<'s, 'a>(
     if is_template && !hosts.is_empty() {
         return hosts;
     }
-    let (mut found, mut parts) = (Vec::new(), Vec::new());
+    let (mut found, mut parts, mut withheld) = (Vec::new(), Vec::new(), Vec::new());
     for service in services.iter().copied() {
         let is_declared = hosts.iter().any(|host| host.service.name == service.name);
         let is_wanted = !is_declared && service.proxied.lost_rules.is_none();
         for route in service.proxied.routes.iter().filter(|_| is_wanted) {
             if let Some(doubt) = &route.doubt {
-                withhold(&service.node, doubt, plan);
+                withheld.push((service, doubt.clone()));
                 continue;
             }
             write_extras(service, route, plan);
@@ -133,7 +142,15 @@ pub(super) fn hosts<'s, 'a>(
         }
     }
     for (service, route, port) in parts {
-        paths::attach(service, route, port, &mut hosts, plan);
+        withheld.extend(paths::attach(service, route, port, &mut hosts).into_iter().map(|why| (service, why)));
+    }
+    for (service, doubt) in withheld {
+        if hosts.iter().any(|host| host.reaches(service)) {
+            let other = format!("another one to {} is; check its `sites` and `paths`", service.name);
+            plan.lose(&service.node, &format!("{doubt}, so this route is not published, but {other}"));
+        } else {
+            withhold(&service.node, &doubt, plan);
+        }
     }
     hosts
 }
@@ -227,13 +244,18 @@ pub(super) fn write(
     file: &File<'_, '_>,
     members: &[Member<'_, '_>],
     hosts: &[Host<'_, '_>],
+    local: &[Host<'_, '_>],
     variables: &mut Variables,
     plan: &mut Plan,
 ) {
     for Member { service, process, .. } in members {
         let own = Vec::from_iter(hosts.iter().filter(|host| host.service.name == service.name));
+        if development::is_monitor(service) && hosts.iter().any(|host| host.reaches(service)) {
+            service.node.remark(MONITOR);
+        }
         if process == WEB && own.is_empty() {
-            if front(hosts).is_some() {
+            let local = local.iter().find(|host| host.service.name == service.name);
+            if local.is_none() && front(hosts).is_some() {
                 // The usual advice, to publish `web`, would let visitors bypass the service in front of it.
                 plan.assume(&["exposure"], "internal");
                 service.node.remark(BEHIND);
@@ -241,7 +263,8 @@ pub(super) fn write(
                 plan.keep_private(&service.node, "this service runs as web, and has no public HTTP port");
             }
             // A private `web` is checked on a port too, which would otherwise be the image's or 8080.
-            let port = likely_port(file, service, variables).or_else(|| ports::first_for_tcp(service, variables));
+            let port = local.and_then(|host| host.port).or_else(|| likely_port(file, service, variables));
+            let port = port.or_else(|| ports::first_for_tcp(service, variables));
             if let Some(port) = port {
                 plan.put(&service.node, &["processes", process, "port"], port);
             }

@@ -6,7 +6,7 @@ use bko_apps_core::validate;
 use indexmap::IndexMap;
 
 use super::super::examples;
-use super::super::interpolation::{EnvFile, Scope};
+use super::super::interpolation::{EnvFile, Scope, Text};
 use super::super::routes::coolify_address;
 use super::super::service::Service;
 use super::member::{Kind, Member};
@@ -14,6 +14,7 @@ use super::mounts::{self, Provided};
 use super::variables::Variables;
 use super::{File, commands, coolify, template, unset};
 use crate::import::Node;
+use crate::import::secret::is_for_secret;
 
 impl<'s, 'a> Member<'s, 'a> {
     pub(super) fn read(
@@ -42,7 +43,7 @@ impl<'s, 'a> Member<'s, 'a> {
         for from in keys.get("env_file").items() {
             member.read_env_file(&from, file, &mut scope, variables);
         }
-        member.read_environment(variables);
+        member.read_environment(file, variables);
         if variables.is_coolify {
             member.add_mentioned(variables);
         }
@@ -121,7 +122,14 @@ impl<'s, 'a> Member<'s, 'a> {
         }
     }
 
-    fn read_environment(&mut self, variables: &mut Variables) {
+    fn read_environment(&mut self, file: &File<'s, 'a>, variables: &mut Variables) {
+        // An empty secret of own code waits to be filled in, unless it hides a value that is set elsewhere.
+        let is_blank = |name: &str| {
+            let is_other = |one: &Service<'_>| {
+                one.environment.find(&[name]).is_some_and(|value| !value.is_empty() || !one.is_built())
+            };
+            is_for_secret(name) && file.dotenv.get(name).is_none() && !file.all.iter().any(is_other)
+        };
         for (name, from, written) in self.service.keys.get("environment").pairs() {
             from.take();
             let is_magic = coolify_address(&name).is_some() || coolify::generated(&name).is_some();
@@ -129,6 +137,9 @@ impl<'s, 'a> Member<'s, 'a> {
                 // What follows the name of a route is its path.
                 Some(path) if variables.is_coolify && is_magic && (path.is_empty() || path.starts_with('/')) => {
                     variables.value(&name).map(|value| value + &template::literal(path.trim_end_matches('/')))
+                }
+                Some(written) if written.is_empty() && !self.env.contains_key(&name) && is_blank(&name) => {
+                    Some(variables.of_env_file(&self.process, &name, &Text::default()))
                 }
                 Some(written) => Some(variables.expand(&written)),
                 None => variables.value_or_default(&name),

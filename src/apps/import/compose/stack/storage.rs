@@ -15,10 +15,10 @@ pub(super) fn browser_variable(service: &Service<'_>, all: &[Service<'_>], doten
     let mut entries = all.iter().filter(|one| one.is_built()).flat_map(|one| &one.environment.entries);
     let (name, _) = entries.find(|(name, entry)| {
         let (name, value) = (name.to_ascii_uppercase(), entry.value.template.as_str());
-        let has = |known: &[&str]| name.split('_').any(|word| known.contains(&word));
+        let has = |known: &[&str]| known.iter().any(|word| name.contains(word));
         let is_address = has(&["S3", "MINIO"]) && has(&["URL", "ENDPOINT", "HOST"]) && !value.is_empty();
         let is_inner = service.hosts.iter().any(|host| value.split(['/', ':']).any(|part| part == host));
-        has(&["PUBLIC", "EXTERNAL", "BROWSER", "PRESIGN", "PRESIGNED", "VITE"])
+        has(&["PUBLIC", "EXTERNAL", "BROWSER", "PRESIGN", "VITE"])
             && (is_address || value.contains(&format!(":{PORT}")))
             && !is_inner
     })?;
@@ -29,5 +29,5 @@ pub(super) fn browser_variable(service: &Service<'_>, all: &[Service<'_>], doten
 pub(super) fn has_secret_password(service: &Service<'_>) -> bool {
     let entries = &service.environment.entries;
     let password = entries.get("MINIO_ROOT_PASSWORD").or_else(|| entries.get("MINIO_SECRET_KEY"));
-    password.is_some_and(|entry| entry.value.is_from_file)
+    password.is_some_and(|entry| entry.value.is_from_file || entry.value.is_unknown())
 }

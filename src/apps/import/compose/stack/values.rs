@@ -3,12 +3,12 @@
 use bko_apps_core::validate;
 use serde_json::json;
 
-use super::super::examples;
+use super::super::{examples, hosts};
 use super::member::Member;
 use super::variables::Variables;
-use super::{passwords, template};
+use super::{addresses, names, passwords, template};
 use crate::import::Plan;
-use crate::import::placeholder::is_placeholder;
+use crate::import::placeholder::{is_placeholder, is_placeholder_host};
 
 /// The ends of the names of Django's settings for development.
 const SETTINGS: [&str; 4] = [".dev", ".develop", ".development", ".local"];
@@ -17,6 +17,9 @@ const SETTINGS: [&str; 4] = [".dev", ".develop", ".development", ".local"];
 /// reported, because the file may lack what the app needs in another one.
 pub(super) fn leave_development(members: &mut [Member<'_, '_>], plan: &mut Plan) {
     for member in members.iter_mut().filter(|member| member.service.is_built() || !member.service.is_tool()) {
+        if member.only_serves_files() {
+            continue;
+        }
         let service = member.service;
         let is_for_production = service.build.as_ref().is_some_and(|build| build.replaces.is_some());
         for (name, (from, value)) in &mut member.env {
@@ -41,16 +44,28 @@ pub(super) fn leave_development(members: &mut [Member<'_, '_>], plan: &mut Plan)
     }
 }
 
+/// The host in an address that is only a placeholder, and no name of a member.
+pub(super) fn placeholder_host<'t>(name: &str, text: &'t str, members: &[Member<'_, '_>]) -> Option<&'t str> {
+    let is_address = text.contains("://") || (names::holds_host(name) && !text.contains('@'));
+    let mut found = hosts::in_variable(name, text).into_iter().filter(|host| is_address && !host.contains('/'));
+    found.find(|host| is_placeholder_host(host) && !members.iter().any(|member| member.service.answers_to(&[*host])))
+}
+
 /// Asks for the variables whose value is a placeholder. One that another place repeats stays, since both must match.
 pub(super) fn ask_for_placeholders(members: &mut [Member<'_, '_>], variables: &mut Variables) {
     let entries = members.iter().flat_map(|member| &member.env).filter_map(|(name, (from, value))| {
-        let text = template::plain(value).filter(|text| is_placeholder(text))?;
-        Some((name.clone(), from.clone(), value.clone(), text))
+        let text = template::plain(value)?;
+        // A list of allowed hosts gets the public ones instead.
+        let is_address = !addresses::is_host_list(name) && placeholder_host(name, &text, members).is_some();
+        (is_address || is_placeholder(&text)).then(|| (name.clone(), from.clone(), value.clone(), text, is_address))
     });
-    for (name, from, value, text) in Vec::from_iter(entries).into_iter().take(validate::MOST_VARIABLES) {
+    for (name, from, value, text, is_address) in Vec::from_iter(entries).into_iter().take(validate::MOST_VARIABLES) {
         let is_same = |key: &String, other: &String| *key == name && *other == value;
         let is_bound = |member: &Member<'_, '_>| {
-            let others = member.env.iter().filter(|(key, (_, other))| !is_same(key, other));
+            // Each variable with a copy of an address is asked for too.
+            let others = member.env.iter().filter(|(key, (_, other))| {
+                !(is_same(key, other) || (is_address && !template::names(other).contains(&name)))
+            });
             let mut texts = others.map(|(_, (_, other))| other).chain(member.texts());
             let is_server = member.service.is_tool() && member.env.contains_key(&name);
             is_server || texts.any(|other| other.contains(&text) || template::names(other).contains(&name))

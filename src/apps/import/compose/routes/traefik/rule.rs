@@ -115,6 +115,8 @@ fn matcher(name: &str, value: &str) -> Alternative {
         "hostregexp" if is_any => Alternative::default(),
         "host" | "hostregexp" => Alternative { host: Some(value.to_lowercase()), ..Alternative::default() },
         "pathprefix" => Alternative { prefix: value.trim_end_matches('/').to_owned(), ..Alternative::default() },
+        // A route for a prefix may cover it.
+        "path" => Alternative { prefix: value.trim_end_matches('/').to_owned(), ..Alternative::partial() },
         _ => Alternative::partial(),
     }
 }

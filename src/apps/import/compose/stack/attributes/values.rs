@@ -6,6 +6,8 @@ use super::super::names::mentions;
 use super::super::template;
 use super::{Context, LIMITS, SCHEDULING, Verdict, is_among};
 use crate::import::Node;
+use crate::import::compose::hosts::in_variable;
+use crate::import::placeholder::is_placeholder_host;
 
 /// The capabilities of root in a stock image, once an administrator has allowed root.
 const CAPABILITIES: &str = "chown dac_override fowner kill net_bind_service setgid setuid audit_write fsetid setfcap \
@@ -92,6 +94,9 @@ pub(super) fn of_item(attribute: &str, name: &str, from: &Node<'_>, context: &Co
     })
 }
 
+/// The schemes of URLs that name a driver, a file or a bucket where others have a host.
+const WITHOUT_HOST: &str = "doctrine sync in-memory memory locmem file sqlite sqlite3 unix php s3 gs";
+
 fn network(name: &str, from: &Node<'_>, context: &Context<'_, '_, '_>) -> Verdict {
     let definition = context.file.files.get("networks").get(name);
     let is_external = definition.get("external").nodes().last().is_some_and(|flag| context.text(flag) != "false");
@@ -121,9 +126,18 @@ impl Context<'_, '_, '_> {
         let is_name = |host: &&str| {
             host.starts_with(|first: char| first.is_ascii_alphabetic())
                 && host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
-                && !is_among("localhost true false on off none", host)
+                && !is_among("localhost true false on off none default null", host)
         };
-        let mut hosts = self.service.environment.hosts().filter(is_name);
+        let environment = &self.service.environment;
+        let is_meant = |host: &&str| {
+            environment.entries.iter().any(|(name, entry)| {
+                let text = &entry.value.template;
+                let is_local = text.split_once("://").is_some_and(|(scheme, _)| is_among(WITHOUT_HOST, scheme));
+                let mut written = in_variable(name, text).into_iter();
+                !is_local && written.any(|one| one.eq_ignore_ascii_case(host) && !is_placeholder_host(one))
+            })
+        };
+        let mut hosts = environment.hosts().filter(is_name).filter(is_meant);
         hosts.find(|host| self.file.all.iter().all(|service| !service.answers_to(&[*host])))
     }
 

@@ -166,9 +166,19 @@ impl Sources<'_, '_> {
         let file = |name: &String| Some((format!("{target}/{name}"), self.file(&format!("{source}/{name}"))?));
         let files = (names.len() <= MOST_FILES).then(|| names.iter().map(file).collect::<Option<Vec<_>>>()).flatten();
         let Some(files) = files else {
+            // A copy is replaced with each image, so it only serves a folder that the process reads.
+            let is_read = *is_read_only || last_part(source).contains("migrat");
+            if is_read
+                && !self.service.is_built()
+                && !databases::is_database(self.service)
+                && let Some(Served::Code(kind)) = code::of_proxy(self.service, self.file, written, true)
+            {
+                return vec![(target.clone(), kind)];
+            }
+            let dockerfile = if self.service.is_built() { "its Dockerfile" } else { "a Dockerfile FROM its image" };
             let advice = format!(
                 "this folder has more than {MOST_FILES} files, or one that is large or no text; copy them into an \
-                 image or a volume"
+                 image or a volume, such as with `COPY {source} {target}` in {dockerfile}"
             );
             let volume = (!is_read_only).then(|| (target.clone(), self.volume(written)));
             return volume.into_iter().chain([(String::new(), Kind::Lost(advice))]).collect();

@@ -47,6 +47,7 @@ pub(in crate::import::compose::stack) fn add_uploads(member: &mut Member<'_, '_>
                 member.mounts.push(Mount { from: member.service.node.clone(), target, kind });
             }
         }
+        super::sqlite::keep(member, &path, &target, folder);
     }
 }
 

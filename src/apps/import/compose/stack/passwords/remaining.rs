@@ -19,8 +19,10 @@ pub(in crate::import::compose::stack) fn settle(
     hosts: &[Host<'_, '_>],
     variables: &mut Variables,
 ) {
+    members.iter_mut().for_each(|member| add_missing(member, variables));
     let passwords = all(members);
     for password in &passwords {
+        require_user(password, members, variables);
         let written = password.template(members).unwrap_or_default();
         match template::plain(&written) {
             Some(clear) if clear.is_empty() => require(password, &written, members, variables),
@@ -40,11 +42,46 @@ pub(in crate::import::compose::stack) fn settle(
     }
 }
 
+fn is_waived(server: &Member<'_, '_>) -> bool {
+    server.env.keys().any(|name| WAIVERS.iter().any(|part| name.contains(part)))
+}
+
+/// Gives a stock database the password that it cannot start without, if that is empty or was in a missing env file.
+fn add_missing(member: &mut Member<'_, '_>, variables: &mut Variables) {
+    let keys = match member.service.program().0 {
+        "postgres" | "postgis" | "pgvector" | "timescaledb" => ["POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD"],
+        "mysql" | "mariadb" => ["MYSQL_ROOT_PASSWORD", "MARIADB_ROOT_PASSWORD"],
+        _ => return,
+    };
+    let values = Vec::from_iter(keys.iter().filter_map(|key| member.env.get(*key)));
+    let is_expected = !values.is_empty() || member.service.environment.lacks_file;
+    if is_expected && values.iter().all(|(_, value)| value.is_empty()) && !is_waived(member) {
+        let value = variables.require(keys[0], &format!("A part of the login of {}.", member.service.name));
+        member.env.entry(keys[0].to_owned()).or_insert_with(|| (member.service.node.clone(), String::new())).1 = value;
+    }
+}
+
+/// Asks for the unset user that a password is for. PostgreSQL has a default, which only its clients lack.
+fn require_user(password: &Password, members: &mut [Member<'_, '_>], variables: &mut Variables) {
+    let owner = &members[password.owner];
+    let stem = password.key.rsplit_once('_').map_or("", |(stem, _)| stem);
+    let user = ["USER", "USERNAME"].iter().find_map(|end| owner.env.get(&format!("{stem}_{end}")));
+    let Some(name) = user.and_then(|(_, user)| whole_variable(user)).map(str::to_owned) else { return };
+    let is_read = members.iter().any(|one| one.process != owner.process && one.variables().contains(&name));
+    let has_password =
+        password.template(members).is_some_and(|it| template::plain(&it).is_none_or(|it| !it.is_empty()));
+    if variables.is_open(&name) && has_password && !has(OPTIONAL, &password.key) && (is_read || stem != "POSTGRES") {
+        let value = variables.require(&name, &format!("A part of the login of {}.", owner.service.name));
+        replace(members, &name, &value);
+    }
+}
+
 /// Asks for an unset password, and for the unset variables with which the clients would sign in.
 fn require(password: &Password, written: &str, members: &mut [Member<'_, '_>], variables: &mut Variables) {
     let owner = &members[password.owner];
-    let is_waived = owner.env.keys().any(|name| WAIVERS.iter().any(|part| name.contains(part)));
-    let Some(name) = whole_variable(written).filter(|_| !is_waived && !has(OPTIONAL, &password.key)) else { return };
+    let Some(name) = whole_variable(written).filter(|_| !is_waived(owner) && !has(OPTIONAL, &password.key)) else {
+        return;
+    };
     let (server, mut wanted) = (owner.service, BTreeSet::from([name.to_owned()]));
     for client in members.iter().filter(|one| one.service.uses(server) && !one.variables().iter().any(|it| it == name))
     {

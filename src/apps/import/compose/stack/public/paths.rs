@@ -6,7 +6,7 @@ use serde_json::json;
 use super::super::super::route::Route;
 use super::super::super::service::Service;
 use super::super::member::Member;
-use super::{Host, withhold};
+use super::Host;
 use crate::import::Plan;
 
 /// A prefix of a host that leads to another service or port than the rest.
@@ -16,15 +16,15 @@ pub(super) struct Path<'s, 'a> {
     port: Option<u16>,
 }
 
-/// Gives a path to each host with its address. `port` is that of the service which requests go to.
+/// Gives a path to each host with its address. `port` is that of the service which requests go to. Returns why
+/// it is withheld from any.
 pub(super) fn attach<'s, 'a>(
     service: &'s Service<'a>,
     route: &'s Route,
     port: Option<u16>,
     hosts: &mut [Host<'s, 'a>],
-    plan: &mut Plan,
-) {
-    let mut has_host = false;
+) -> Vec<String> {
+    let (mut has_host, mut withheld) = (false, Vec::new());
     for host in hosts.iter_mut().filter(|host| host.addresses.iter().any(|address| address.overlaps(&route.address))) {
         has_host = true;
         match host.paths.iter().find(|known| known.route.path == route.path) {
@@ -32,14 +32,14 @@ pub(super) fn attach<'s, 'a>(
             Some(known)
                 if (&known.service.name, known.port, known.route.strip) == (&service.name, port, route.strip) => {}
             Some(known) => {
-                let why = format!("{} of the same host leads to {} already", route.path, known.service.name);
-                withhold(&service.node, &why, plan);
+                withheld.push(format!("{} of the same host leads to {} already", route.path, known.service.name));
             }
         }
     }
     if !has_host {
-        withhold(&service.node, "its route is only for some paths of a host that is not published", plan);
+        withheld.push("its route is only for some paths of a host that is not published".into());
     }
+    withheld
 }
 
 /// Comes after all sites are written, since a path names its site.

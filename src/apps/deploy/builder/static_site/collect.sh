@@ -34,7 +34,7 @@ is_hidden() {
 # Sets `lower` to the name of a file in lower case.
 lower_name() {
     lower=${1##*/}
-    case $lower in *[A-Z]*) lower=$(printf %s "$lower" | tr A-Z a-z) ;; esac
+    case $lower in *[A-Z]*) lower=$(printf %s "$lower" | tr '[:upper:]' '[:lower:]') ;; esac
 }
 
 # Whether a file is PHP, a private key or an env file by its name, or a backup copy of one.

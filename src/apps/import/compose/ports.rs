@@ -21,6 +21,8 @@ struct Listed {
     /// The port in the container, unless it is a range, for UDP or not known.
     port: Option<u16>,
     may_be_http: bool,
+    /// Whether Docker chooses its number on the host.
+    is_random: bool,
     reach: Reach,
 }
 
@@ -38,6 +40,7 @@ impl Listed {
         };
         let is_public = if address.is_empty() { !may_lack_address(&published) } else { is_public_address(&address) };
         let is_tcp = protocol.is_empty() || protocol == "tcp";
+        let is_random = published.is_empty();
         let (port, published) = (amounts::port(&target).filter(|_| is_tcp), amounts::port(&published));
         let is_http = match from.peek()["app_protocol"].as_str() {
             Some(name) => name.eq_ignore_ascii_case("http"),
@@ -46,7 +49,7 @@ impl Listed {
             None => port.map_or(target.contains('$'), may_be_http),
         };
         let reach = if is_public { Reach::Published } else { Reach::Local };
-        Self { port, may_be_http: is_tcp && is_http, reach }
+        Self { port, may_be_http: is_tcp && is_http, is_random, reach }
     }
 }
 
@@ -80,7 +83,7 @@ fn listed(service: &Service<'_>, dotenv: &Dotenv) -> Vec<Listed> {
     let mut all = Vec::from_iter(parsed("ports").chain(exposed));
     for one in &mut all {
         one.may_be_http &= !is_named_for(service, one.port, &OTHER_PROTOCOLS);
-        if service.is_isolated {
+        if service.is_isolated || (one.is_random && service.proxied.is_behind) {
             one.reach = Reach::Private;
         }
     }

@@ -40,6 +40,8 @@ pub(super) struct Proxied {
     pub(super) lost_rules: Option<String>,
     /// Whether it is a proxy that only routes, so that the edge takes its place.
     pub(super) is_replaced: bool,
+    /// Whether a proxy decides who reaches it, so that a port whose number Docker chooses is not meant for visitors.
+    pub(super) is_behind: bool,
     /// What else of its labels or its settings does not work here.
     pub(super) losses: Vec<String>,
     /// The path of its Caddyfile in the container, and the copy that serves any host over plain HTTP.

@@ -91,6 +91,10 @@ pub(super) fn assign(all: &mut [Service<'_>], files: &Merged<'_>, folder: &Folde
     for (service, (route, proxied)) in all.iter_mut().zip(found) {
         (service.route, service.proxied) = (route, proxied);
     }
+    let behind = configured::targets(&Proxies::new(all, files, folder, dotenv));
+    for index in behind {
+        all[index].proxied.is_behind = true;
+    }
     // A proxy with its own settings may itself be reached by one of those routes.
     let configured = configured::all(&Proxies::new(all, files, folder, dotenv));
     for one in configured {
@@ -160,7 +164,9 @@ fn of(
     let is_template = coolify(service).is_some() || proxies.folder.is_file(&proxies.folder.beside("template.toml"));
     let lost_rules = configured::lost_rules(service, proxies, is_template).filter(|_| !is_replaced);
     let losses = if is_replaced { traefik::other_protocols(service, proxies) } else { Vec::new() };
-    (route, Proxied { routes, template_doubt: labels.err(), lost_rules, is_replaced, losses, plain_caddyfile: None })
+    let is_behind = route.as_ref().is_some_and(|it| !it.is_open_host()) || !routes.iter().all(Route::is_open);
+    let template_doubt = labels.err();
+    (route, Proxied { routes, template_doubt, lost_rules, is_replaced, is_behind, losses, plain_caddyfile: None })
 }
 
 fn for_all_paths(has_path: bool) -> Open {

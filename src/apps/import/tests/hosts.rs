@@ -146,3 +146,28 @@ fn no_process_waits_for_one_that_is_dropped() {
     assert!(file["processes"]["web"]["after"].is_null(), "{file}");
     has(&notes, &["the process that it waits for was skipped"]);
 }
+
+#[test]
+fn a_port_without_a_host_number_does_not_bypass_a_proxy() {
+    let open = ":80 {\nreverse_proxy books:6100\n}";
+    let by_address = ":80 {\n@staff remote_ip 198.51.100.0/24\nreverse_proxy @staff books:6100\n}";
+    let by_login = ":80 {\nbasic_auth {\nann hash\n}\nreverse_proxy books\n}";
+    let is_public = |port: &str, outer: &str, settings: &str| {
+        let services = format!(
+            "books: {{image: a/books, ports: [{port}]}}, \
+             gate: {{image: caddy, ports: ['{outer}:80'], volumes: ['./Caddyfile:/etc/caddy/Caddyfile']}}"
+        );
+        let summary = stack(&services, &[("Caddyfile", settings)]).2;
+        summary.hosts.iter().any(|host| summary.images[&host.process] == "a/books")
+    };
+    for (outer, settings) in [("80", by_address), ("80", by_login), ("127.0.0.1:80", open)] {
+        for port in ["6100", "{target: 6100}", "'0.0.0.0::6100'"] {
+            assert!(!is_public(port, outer, settings), "{port} behind {outer} with {settings}");
+        }
+        assert!(is_public("'6100:6100'", outer, settings), "{outer} with {settings}");
+    }
+    assert!(is_public("6100", "80", open));
+    let labels = "labels: [traefik.enable=true, traefik.http.routers.a.middlewares=login@file]";
+    assert!(stack(&format!("books: {{image: a/books, ports: [6100], {labels}}}"), &[]).2.hosts.is_empty());
+    assert_eq!(stack("books: {image: a/books, ports: [6100]}", &[]).2.hosts.len(), 1);
+}

@@ -55,6 +55,27 @@ pub(super) fn all(proxies: &Proxies<'_, '_>) -> Vec<Configured> {
     found
 }
 
+/// The indexes of the services that a proxy may lead to by its own settings, whoever reaches that proxy.
+pub(super) fn targets(proxies: &Proxies<'_, '_>) -> Vec<usize> {
+    let (traefiks, mut found) = (Traefiks::new(proxies), Vec::new());
+    for (index, proxy) in proxies.all.iter().enumerate() {
+        let program = proxy.program().0;
+        let passes_on = proxy.is_proxy() || program == "openresty" || program.ends_with("-proxy");
+        if !passes_on || proxy.proxied.is_replaced || !proxy.is_started(None, proxies.dotenv) {
+            continue;
+        }
+        if program == traefik::PROGRAM {
+            found.extend(traefiks.file_routes(index).into_iter().flatten().map(|(target, _)| target));
+        }
+        let text = words(proxy, proxies);
+        // Caddy also takes a host without a port.
+        let named = Vec::from_iter(hosts::in_text(&text).into_iter().chain(text.split(' ')));
+        let is_target = |one: &Service<'_>| one.name != proxy.name && (one.answers_to(&named) || proxy.uses(one));
+        found.extend(proxies.all.iter().enumerate().filter(|(_, one)| is_target(one)).map(|(target, _)| target));
+    }
+    found
+}
+
 /// Whether the edge can do all that matters of it. One that ends TLS cannot stay, so it may lose its extras.
 fn is_replaceable(proxy: &Service<'_>, routes: &Routes, proxies: &Proxies<'_, '_>) -> bool {
     let is_called = |other: &Service<'_>| {

@@ -60,7 +60,9 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
         .next()
         .and_then(|text| if text.is_empty() { of_build } else { range(text) })
         .filter(|_| ["", "tcp", "udp"].contains(&protocol))?;
-    let first = match parts.next() {
+    let outer = parts.next();
+    let is_random = outer.is_none_or(|text| text.is_empty() && !expanded.contains('$'));
+    let first = match outer {
         None => None,
         Some("") => Some(*targets.start()),
         Some(published) => Some(amounts::port(published.split('-').next()?)?),
@@ -76,7 +78,7 @@ fn parse<'a>(from: &Node<'a>, service: &Service<'_>, variables: &mut Variables) 
         is_local: !is_public && first.is_some() && development::port(service, target).is_none() && !service.is_isolated,
         is_public: is_public
             && development::port(service, target).is_none()
-            && !service.is_isolated
+            && !(service.is_isolated || (is_random && service.proxied.is_behind))
             && service.proxied.lost_rules.is_none(),
     });
     Some(ports.collect())

@@ -8,6 +8,7 @@ mod exposure;
 mod folders;
 mod fresh_clones;
 mod hosts;
+mod known_secrets;
 mod limits;
 mod needs;
 mod passwords;

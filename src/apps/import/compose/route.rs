@@ -36,7 +36,7 @@ pub(super) struct Proxied {
     pub(super) routes: Vec<Route>,
     /// Why the route of a template may turn visitors away. Coolify and Dokploy apply the service's labels to it.
     pub(super) template_doubt: Option<String>,
-    /// Why it is a proxy whose rules would not hold here, so that none of its ports is published.
+    /// Why none of its ports is published: it is a proxy whose rules would not hold here, or its login is no secret.
     pub(super) lost_rules: Option<String>,
     /// Whether it is a proxy that only routes, so that the edge takes its place.
     pub(super) is_replaced: bool,

@@ -20,6 +20,20 @@ const TOOLS: &str = "mysql mysql-server mariadb mongo mongodb clickhouse clickho
                      pgweb phpmyadmin mongo-express redis-commander redisinsight kibana mc pgbouncer \
                      postgres-backup-local watchtower autoheal ofelia";
 
+/// The same for the servers of S3, each with its port for that.
+const STORES: [(&str, u16); 10] = [
+    ("minio", 9000),
+    ("rustfs", 9000),
+    ("seaweedfs", 8333),
+    ("garage", 3900),
+    ("cloudserver", 8000),
+    ("s3server", 8000),
+    ("versitygw", 7070),
+    ("s3proxy", 80),
+    ("s3mock", 9090),
+    ("localstack", 4566),
+];
+
 /// What decides the image of a service.
 #[derive(Clone, PartialEq)]
 pub(super) enum Origin {
@@ -48,7 +62,7 @@ pub(super) struct Service<'a> {
     pub(super) is_isolated: bool,
     /// Whether it is a server that only the app talks to, so that its ports are published only for development.
     pub(super) is_backing: bool,
-    /// Whether it is a MinIO to which the app sends browsers.
+    /// Whether it is an S3 server to which the app sends browsers.
     pub(super) serves_browsers: bool,
     /// Why it only serves development.
     pub(super) left_out: Option<&'static str>,
@@ -166,6 +180,15 @@ impl<'a> Service<'a> {
         self.is_among(PROXIES)
     }
 
+    /// Its port for S3, if it is such a server.
+    pub(super) fn s3_port(&self) -> Option<u16> {
+        STORES.iter().find(|(program, _)| *program == self.program().0).map(|(_, port)| *port)
+    }
+
+    pub(super) fn is_store(&self) -> bool {
+        self.s3_port().is_some()
+    }
+
     /// Whether it has a route that not everybody may use.
     pub(super) fn is_guarded(&self) -> bool {
         self.route.as_ref().is_some_and(|route| !route.is_open())
@@ -182,7 +205,7 @@ impl<'a> Service<'a> {
     }
 
     pub(super) fn is_tool(&self) -> bool {
-        self.is_proxy() || self.is_among(TOOLS) || addons::of_program(self.program().0).is_some()
+        self.is_proxy() || self.is_store() || self.is_among(TOOLS) || addons::of_program(self.program().0).is_some()
     }
 
     pub(super) fn has_usual_name(&self) -> bool {

@@ -14,6 +14,7 @@ mod databases;
 mod development;
 mod dokploy;
 mod inventory;
+mod known_secrets;
 mod limits;
 mod member;
 mod mounts;
@@ -115,6 +116,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     own_code::protect(&mut members, &mut variables);
     if !(is_template || is_coolify) {
         values::ask_for_placeholders(&mut members, &mut variables);
+        known_secrets::replace(&mut members, &hosts, &mut variables, plan);
         if !(hosts.is_empty() && local.is_empty()) {
             values::leave_development(&mut members, plan);
         }

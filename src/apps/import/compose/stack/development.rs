@@ -4,7 +4,7 @@ use super::super::interpolation::Dotenv;
 use super::super::jobs::{self, Role};
 use super::super::service::Service;
 use super::member::Member;
-use super::{coolify, databases, storage};
+use super::{coolify, databases, known_secrets, storage};
 use crate::import::{Folder, Node, words};
 
 /// The last parts of the names of images, and why each is left out.
@@ -26,7 +26,7 @@ const TOOLS: [(&str, &str); 4] = [
 ];
 /// Servers that only the app talks to, beside the databases.
 const BACKING: &str = "rabbitmq kafka cp-kafka zookeeper cp-zookeeper redpanda nats activemq meilisearch typesense solr \
-                       qdrant weaviate chroma minio pgbouncer kibana opensearch-dashboards ollama gotenberg";
+                       qdrant weaviate chroma pgbouncer kibana opensearch-dashboards ollama gotenberg";
 /// Those that collect metrics, logs and traces. They have no login.
 const COLLECTORS: &str = "prometheus alertmanager pushgateway loki promtail tempo mimir alloy victoria-metrics cadvisor \
                           zipkin";
@@ -108,7 +108,9 @@ pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, 
         let service = &all[index];
         let is_backing = match databases::is_database(service) {
             true => has_own_code || is_used(service, all),
-            false => has_own_code && (is_among(BACKING, service.program().0) || is_collector(service)),
+            false => {
+                has_own_code && (is_among(BACKING, service.program().0) || service.is_store() || is_collector(service))
+            }
         };
         // A proxy does not start without a server that its settings name, and a template's route is meant.
         let is_wanted = service.route.is_some() && service.proxied.routes.is_empty();
@@ -127,11 +129,12 @@ pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, 
             service.proxied.routes.clear();
         }
     }
+    known_secrets::withhold(all, dotenv);
 }
 
 /// Why a published port of a service only serves development.
 pub(super) fn port(service: &Service<'_>, target: u16) -> Option<&'static str> {
-    if service.is_backing && !(service.serves_browsers && target == storage::PORT) {
+    if service.is_backing && !(service.serves_browsers && Some(target) == service.s3_port()) {
         return Some("this port is published for development; the app's processes reach the server by its name");
     }
     let has_other = service.keys.get("ports").items().len() > 1 || [9229, 9230].contains(&target);

@@ -121,7 +121,7 @@ pub(super) fn name(members: &[Member<'_, '_>], hosts: &[Host<'_, '_>], file: &Fi
         if let Some(name) = storage::browser_variable(service, file.all, file.dotenv) {
             let advice = format!(
                 "{name} sends browsers to this server, which stays private because its password is no secret; move \
-                 MINIO_ROOT_PASSWORD to .env, and import again"
+                 that to a variable of .env, and import again"
             );
             plan.lose(&service.node, &advice);
         }

@@ -75,6 +75,11 @@ impl Server {
     }
 }
 
+/// Whether the name of a variable says that it may have the password of a server with this image.
+pub(super) fn is_for_server(name: &str, program: &str) -> bool {
+    SERVERS.iter().any(|server| has(server.programs, program) && server.may_be_in(name))
+}
+
 /// One password of a member.
 struct Password {
     server: &'static Server,

@@ -73,7 +73,7 @@ impl<'s, 'a> Host<'s, 'a> {
     }
 
     /// Whether it, or one of its paths, leads to a service.
-    fn reaches(&self, service: &Service<'_>) -> bool {
+    pub(super) fn reaches(&self, service: &Service<'_>) -> bool {
         self.service.name == service.name || self.paths.iter().any(|path| path.service.name == service.name)
     }
 

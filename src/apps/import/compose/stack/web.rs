@@ -49,7 +49,9 @@ pub(super) fn choose<'s, 'a>(
         one.is_built()
             && front(hosts).is_some_and(|proxy| proxy.is_proxy() && proxy.name != one.name && names_web(proxy, file))
     };
-    let public = || hosts.iter().map(|host| host.service);
+    let has_app = lasting.iter().any(|one| !one.is_store() && (one.is_built() || one.is_proxy() || !one.is_tool()));
+    let may_be_web = |one: &&Service<'_>| !(has_app && one.is_store());
+    let public = || hosts.iter().map(|host| host.service).filter(may_be_web);
     let own = || {
         public().filter(|one| one.is_built()).min_by_key(|one| {
             let (is_named, is_side) = (is_called(one, &FRONT_ENDS), is_called(one, &SIDES));
@@ -57,7 +59,8 @@ pub(super) fn choose<'s, 'a>(
             (!is_named || is_side, !one.is_proxy() || is_side, is_used, is_side)
         })
     };
-    let private = lasting.iter().copied().filter(|one| one.is_built() && !databases::is_database(one));
+    let private =
+        lasting.iter().copied().filter(|one| one.is_built() && !databases::is_database(one)).filter(may_be_web);
     lasting
         .iter()
         .copied()

@@ -165,10 +165,7 @@ fn translate(sources: &[Source], request: &Request<'_>, load: Load<'_>) -> Resul
     let read = Vec::from_iter(IndexSet::<_>::from_iter(read).into_iter().cloned());
     let mut plan = Plan::new(&read);
     let planned = match &project {
-        Some(project) => {
-            name_procfile(&project.top(), &folder);
-            compose::read(project, &folder, &mut plan)
-        }
+        Some(project) => compose::read(project, &folder, &mut plan),
         None => plan_by(&sources, &folder, &mut plan),
     };
     folder.check()?;

@@ -61,7 +61,7 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
 }
 
 /// The words of a name in capitals, as `JWT`, `EXPIRY` and `MINUTES` are of `Jwt__ExpiryMinutes`.
-fn words(name: &str) -> Vec<String> {
+pub(super) fn words(name: &str) -> Vec<String> {
     let (mut spaced, mut follows_small) = (String::new(), false);
     for letter in name.chars() {
         spaced.extend((follows_small && letter.is_ascii_uppercase()).then_some('_'));

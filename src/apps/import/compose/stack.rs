@@ -115,7 +115,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     }
     own_code::protect(&mut members, &mut variables);
     if !(is_template || is_coolify) {
-        values::ask_for_placeholders(&mut members, &mut variables);
+        values::ask_for_placeholders(&mut members, &mut variables, plan);
         known_secrets::replace(&mut members, &hosts, &mut variables, plan);
         if !(hosts.is_empty() && local.is_empty()) {
             values::leave_development(&mut members, plan);
@@ -139,7 +139,9 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     for member in &members {
         ports::write(member, &hosts, is_template, &mut variables, plan);
     }
+    builds::name_procfile(&members, file, plan);
     if is_for_folder {
+        crate::import::name_procfile(file.top, file.folder);
         file.top.get("services").remark("none of the services is an app, so this folder is built, and runs as web");
         plan.assume(&["processes", WEB], json!({}));
     } else if hosts.is_empty() && (local.is_empty() || web.is_none()) {

@@ -122,3 +122,40 @@ fn a_pulled_image_gets_public_addresses_for_its_visitors() {
     );
     assert!(!is_whole(&[("compose.yaml", &text("PUBLIC_SOCKET: 'ws://localhost:9'"))]));
 }
+
+#[test]
+fn a_placeholder_in_brackets_is_asked_for() {
+    let compose = ("compose.yaml", "services: {web: {build: ., ports: ['80:80'], env_file: app.env}}");
+    for value in ["[Enter the zone]", "[zone name]", "<zone>", "eu/{your-zone}"] {
+        let text = format!("ZONE={value}\nSPARE={value}");
+        assert_eq!(imported(&[compose, ("app.env", &text)]).required, ["SPARE", "ZONE"], "{value}");
+    }
+    for value in ["[Shop]", "[My Shop]", "[a, b]", "[::1]", "[]", "Ann <ann@shop.org>", "[name].js", "{id}"] {
+        assert!(imported(&[compose, ("app.env", &format!("ZONE={value}"))]).required.is_empty(), "{value}");
+    }
+    assert!(!is_whole(&[("compose.yaml", "services: {web: {build: {context: ., args: {ZONE: '<zone>'}}}}")]));
+}
+
+#[test]
+fn an_unset_signing_secret_is_generated_or_asked_for() {
+    for (key, name, how) in [
+        ("Jwt__Secret", "Jwt__Secret", "generate"),
+        ("Jwt__SecretKey", "Jwt__SecretKey", "generate"),
+        ("JwtOptions__Key", "JwtOptions__Key", "required"),
+        ("SESSION_SECRET", "SEAL", "required"),
+    ] {
+        let text = format!("services: {{web: {{build: ., environment: ['{key}=${{{name}}}', Jwt__Issuer=$BY]}}}}");
+        let config = &import(&[("compose.yaml", &text)]).0["config"];
+        assert!(config[name][how] == true && config["BY"].is_null(), "{key}: {config}");
+    }
+}
+
+#[test]
+fn a_procfile_that_adds_a_process_is_a_loss() {
+    let clock = "web: serve\nclock: tick";
+    let summary = imported(&[("compose.yaml", WEB), ("Procfile", clock)]).summary.unwrap();
+    has(&summary.unsupported.concat(), &["Procfile, which adds clock to"]);
+    assert!(!summary.whole && is_whole(&[("compose.yaml", WEB), ("Procfile", "web: serve")]));
+    let nested = ("compose.yaml", "services: {web: {build: api, ports: ['80:80']}}");
+    assert!(!is_whole(&[nested, ("api/Procfile", clock)]) && is_whole(&[nested, ("Procfile", clock)]));
+}

@@ -7,7 +7,7 @@ use super::member::Member;
 use super::public::Host;
 use super::variables::Variables;
 use super::{development, passwords, ports, template, values};
-use crate::import::placeholder::{is_placeholder, is_placeholder_host};
+use crate::import::placeholder::{has_bracketed, is_placeholder, is_placeholder_host};
 use crate::import::secret::is_secret;
 use crate::import::{Node, Plan, amounts};
 
@@ -162,6 +162,10 @@ pub(super) fn in_argument(
 ) -> String {
     if values::placeholder_host(name, &value, members).is_some() || (is_placeholder(&value) && value.contains("://")) {
         plan.lose(from, &format!("{name} has only a placeholder; write the public address into `build.env`"));
+        return value;
+    }
+    if has_bracketed(&value) {
+        plan.lose(from, &format!("{name} has only a placeholder; write its value into `build.env`"));
         return value;
     }
     let Some((port, path)) = LOCAL.iter().find_map(|local| split_port(value.strip_prefix(local)?)) else {

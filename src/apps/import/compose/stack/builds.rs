@@ -1,5 +1,6 @@
 //! The built services of a stack → the app's `build` if they have one image, and else a `build` for each. Pure.
 
+use bko_apps_core::procfile;
 use bko_apps_core::validate::WEB;
 use serde_json::json;
 
@@ -35,6 +36,21 @@ pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
     let has_web = members.iter().any(|one| one.process == WEB);
     if is_one && has_web && (has_commands || has_free_names) && !build.context.starts_with("..") {
         members.iter_mut().for_each(|member| member.has_app_image = member.service.is_built());
+    }
+}
+
+/// Compose ignores a Procfile, but the app's image runs each of its process types.
+pub(super) fn name_procfile(members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+    let build = members.iter().filter(|member| member.has_app_image).find_map(|member| member.service.build.as_ref());
+    let Some(path) = build.map(|build| build.path("Procfile")).filter(|path| file.folder.is_file(path)) else { return };
+    let (from, cure) = (file.top.get("services"), "delete it if it is stale");
+    let Ok(read) = procfile::parse(&file.folder.bytes(&path).unwrap_or_default()) else {
+        return plan.lose(&from, &format!("a build also reads {path}, which is not valid; fix it, or {cure}"));
+    };
+    let added = read.processes.into_keys().filter(|name| members.iter().all(|member| member.process != *name));
+    match Vec::from_iter(added).join(", ").as_str() {
+        "" => from.remark(&format!("a build also reads {path}, whose commands replace that of the image; {cure}")),
+        names => plan.lose(&from, &format!("a build also reads {path}, which adds {names} to these services; {cure}")),
     }
 }
 

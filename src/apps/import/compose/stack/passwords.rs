@@ -12,7 +12,7 @@ use super::member::{Kind, Member};
 use super::public::Host;
 use super::variables::Variables;
 use super::{names, template};
-use crate::import::secret::is_secret;
+use crate::import::secret::{is_secret, words};
 
 /// A kind of server. Each field is a list of words.
 struct Server {
@@ -63,7 +63,22 @@ fn has(list: &str, word: &str) -> bool {
 
 /// Whether an app only signs its own sessions and tokens with this variable, so that any random value serves.
 pub(super) fn is_signing_key(name: &str) -> bool {
-    has(SIGNING_KEYS, name)
+    has(SIGNING_KEYS, &spelt(name))
+}
+
+/// `JWT_SECRET_KEY` for `Jwt__SecretKey`.
+fn spelt(name: &str) -> String {
+    Vec::from_iter(words(name).into_iter().filter(|word| !word.is_empty())).join("_")
+}
+
+/// Whether it signs sessions or tokens, perhaps with a key of a certain form or of another service.
+fn may_sign(name: &str) -> bool {
+    let name = spelt(name);
+    let has_word = |list: &str| name.split('_').any(|word| has(list, word));
+    let is_key = (name.ends_with("_SECRET") || name.ends_with("_KEY")) && !has_word("PUBLIC PRIVATE OLD PREVIOUS");
+    is_signing_key(&name)
+        || (is_key && has_word("JWT SESSION COOKIE"))
+        || has("SIGNING_KEY SIGNING_SECRET TOKEN_SECRET ACCESS_TOKEN_SECRET REFRESH_TOKEN_SECRET", &name)
 }
 
 impl Server {
@@ -152,11 +167,13 @@ pub(super) fn generate(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], v
         }
     }
     // Beside an ID, these are the login of another service.
-    let is_login = |name: &str| match name {
-        "SECRET_KEY" => used.contains("ACCESS_KEY"),
-        "APP_KEY" | "APP_SECRET" => used.contains("APP_ID"),
+    let is_login = |name: &str| match spelt(name).as_str() {
+        "SECRET_KEY" => used.iter().any(|other| spelt(other) == "ACCESS_KEY"),
+        "APP_KEY" | "APP_SECRET" => used.iter().any(|other| spelt(other) == "APP_ID"),
         _ => false,
     };
+    let entries = members.iter().flat_map(|member| &member.env).filter(|(key, _)| may_sign(key) && !is_login(key));
+    let signing = BTreeSet::from_iter(entries.filter_map(|(_, (_, value))| whole_variable(value)).map(str::to_owned));
     for name in open.into_iter().filter(|name| !is_login(name)) {
         let entry = match name.as_str() {
             // A key that the user has may sign data that they bring along.
@@ -164,6 +181,11 @@ pub(super) fn generate(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], v
             // Laravel takes a key without `base64:` as it is, and needs 32 bytes.
             "APP_KEY" => alphanumeric(),
             _ if is_signing_key(name) => json!({"generate": true}),
+            _ if signing.contains(name) => {
+                let value = variables.require(name, "The key that signs sessions or tokens.");
+                replace(members, name, &value);
+                continue;
+            }
             _ => continue,
         };
         let value = variables.generate(name, entry);

@@ -8,7 +8,7 @@ use super::member::Member;
 use super::variables::Variables;
 use super::{addresses, names, passwords, template};
 use crate::import::Plan;
-use crate::import::placeholder::{is_placeholder, is_placeholder_host};
+use crate::import::placeholder::{has_bracketed, is_placeholder, is_placeholder_host};
 
 /// The ends of the names of Django's settings for development.
 const SETTINGS: [&str; 4] = [".dev", ".develop", ".development", ".local"];
@@ -51,8 +51,9 @@ pub(super) fn placeholder_host<'t>(name: &str, text: &'t str, members: &[Member<
     found.find(|host| is_placeholder_host(host) && !members.iter().any(|member| member.service.answers_to(&[*host])))
 }
 
-/// Asks for the variables whose value is a placeholder. One that another place repeats stays, since both must match.
-pub(super) fn ask_for_placeholders(members: &mut [Member<'_, '_>], variables: &mut Variables) {
+/// Asks for the variables whose value is a placeholder. One that another place repeats stays, since both must match,
+/// unless it is in brackets, with which nothing works.
+pub(super) fn ask_for_placeholders(members: &mut [Member<'_, '_>], variables: &mut Variables, plan: &mut Plan) {
     let entries = members.iter().flat_map(|member| &member.env).filter_map(|(name, (from, value))| {
         let text = template::plain(value)?;
         // A list of allowed hosts gets the public ones instead.
@@ -75,8 +76,15 @@ pub(super) fn ask_for_placeholders(members: &mut [Member<'_, '_>], variables: &m
             continue;
         }
         let is_key = passwords::is_signing_key(&name);
-        if validate::variable(&name).is_err() || members.iter().any(is_bound) {
-            from.remark(&format!("{name} is a placeholder; change it, with each copy of it"));
+        let (is_valid, advice) =
+            (validate::variable(&name).is_ok(), format!("{name} is a placeholder; change it, with each copy of it"));
+        if has_bracketed(&text) {
+            if !is_valid || members.iter().flat_map(Member::texts).any(|other| other.contains(&text)) {
+                plan.lose(&from, &advice);
+                continue;
+            }
+        } else if !is_valid || members.iter().any(is_bound) {
+            from.remark(&advice);
             continue;
         }
         let new = if is_key {

@@ -34,6 +34,7 @@ use bko_apps_core::foreign_files::{self, Format};
 use indexmap::IndexSet;
 
 use self::choice::Databases;
+pub(crate) use self::compose::project::others::{candidates, is_only_choice};
 use self::compose::project::{Project, found, others};
 use self::folder::{Folder, IsExecutable, List, Load, load_text};
 use self::node::Node;

@@ -18,6 +18,9 @@ use crate::ops::{Outcome, failed, refused, usage};
 const PATH: &str = file::NAMES[0];
 /// A mounted folder with more files is too large to be carried over anyway.
 const MOST_LISTED: usize = 1000;
+/// How deep a Compose file is looked for, and among how many files and folders.
+const DEEPEST: usize = 5;
+const MOST_SEARCHED: usize = 100_000;
 
 #[derive(Args)]
 pub(crate) struct InitArgs {
@@ -61,7 +64,7 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
         let path = Path::new(file);
         path.strip_prefix(&here).or(path.strip_prefix(".")).unwrap_or(path).display().to_string()
     }));
-    let request = Request {
+    let mut request = Request {
         from: &from,
         service: args.service.as_deref(),
         databases,
@@ -71,7 +74,12 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
         is_executable: Some(&is_executable),
         is_standalone: false,
     };
-    let imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
+    let mut imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
+    let nested = if !args.blank && matches!(imported, Ok(None)) { compose_files(&here) } else { Vec::new() };
+    if import::is_only_choice(&nested) {
+        request.from = &nested;
+        imported = import::import(&request, &load);
+    }
     let hint = "fix the file, choose another one with --from FILE, or skip the import with --blank";
     match imported.map_err(|why| usage(why).hint(hint))? {
         Some(imported) => {
@@ -86,7 +94,8 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
             let name = name.unwrap_or(folder);
             write(&name, &file::template(&name))?;
             let next = format!("run `bko-install app create {name}` and `bko-install app deploy`");
-            let unread = if args.blank { Vec::new() } else { import::unread(&[], &load) };
+            let mut unread = if args.blank { Vec::new() } else { import::unread(&nested, &load) };
+            unread.extend_from_slice(&nested);
             let mut text = format!("{}Wrote {PATH}. Commit it, and {next}.", choice::of_files(&unread));
             let mut json = json!({"app": name, "file": PATH});
             // Most apps of Heroku have no app.json.
@@ -128,6 +137,14 @@ fn files_below(folder: &str) -> Vec<String> {
     let files = entries.filter(|entry| entry.depth() > 0 && entry.path().is_file());
     let paths = files.filter_map(|entry| Some(entry.path().strip_prefix(folder).ok()?.to_string_lossy().into_owned()));
     paths.take(MOST_LISTED).collect()
+}
+
+/// The Compose files below a folder, without those that are hidden, ignored by Git or part of a dependency.
+fn compose_files(top: &Path) -> Vec<String> {
+    let is_own = |entry: &ignore::DirEntry| entry.file_name() != "node_modules" && entry.file_name() != "vendor";
+    let entries = ignore::WalkBuilder::new(top).max_depth(Some(DEEPEST)).filter_entry(is_own).build().flatten();
+    let files = entries.take(MOST_SEARCHED).filter(|entry| entry.file_type().is_some_and(|kind| kind.is_file()));
+    import::candidates(files.filter_map(|entry| Some(entry.path().strip_prefix(top).ok()?.to_str()?.to_owned())))
 }
 
 fn write(name: &str, text: &str) -> Outcome {

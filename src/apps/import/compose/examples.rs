@@ -4,7 +4,8 @@ use super::interpolation::Text;
 use crate::import::Folder;
 use crate::import::placeholder::is_placeholder;
 
-const ENDS: [&str; 8] = [".example", ".sample", ".template", ".dist", "-example", "-sample", "_example", ".tpl"];
+const ENDS: [&str; 10] =
+    [".example", ".sample", ".template", ".dist", "-example", "-sample", "_example", ".tpl", "Example", "Sample"];
 /// The env files that hold all variables of an app, so the example of one describes the others. Production comes first.
 const GENERAL: [&str; 7] = [".env.production", ".env.prod", "production.env", "prod.env", ".env.docker", ".env", "env"];
 /// Further examples of those files.
@@ -41,6 +42,12 @@ pub(super) fn find(folder: &Folder<'_>, path: &str) -> Option<String> {
         |path: &str| folder.mounted_text(path).map_or(0, |text| text.lines().filter(|it| it.contains('=')).count());
     let (base, is_layer) = (format!("{place}.env"), found.ends_with(".env.dev") || found.ends_with(".env.development"));
     Some(if is_layer && count(&base) > count(&found) { base } else { found })
+}
+
+/// The example of the `.env` that lies one folder above the file at `path`.
+pub(super) fn find_above(folder: &Folder<'_>, path: &str) -> Option<String> {
+    let (own, _) = path.rsplit_once('/')?;
+    find(folder, &format!("{}.env", &own[..own.rfind('/').map_or(0, |end| end + 1)]))
 }
 
 fn has_part(text: &str, parts: &str) -> bool {

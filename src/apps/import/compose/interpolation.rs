@@ -93,7 +93,8 @@ impl Scope {
     /// An env file, or else its example. None if both are missing, or if it cannot be read, which stops the import.
     pub(super) fn read(&mut self, folder: &Folder<'_>, path: &str, format: &Node<'_>) -> Option<EnvFile> {
         let Some(bytes) = folder.bytes(path) else {
-            let example = examples::find(folder, path)?;
+            let above = || examples::find_above(folder, path).filter(|_| folder.path(".env").as_deref() == Some(path));
+            let example = examples::find(folder, path).or_else(above)?;
             format.take();
             return Some(EnvFile { variables: self.assign_example(folder, &example), example: Some(example) });
         };

@@ -56,3 +56,16 @@ fn an_env_file_without_an_example_is_lost() {
     let imported = with(&request(), &[("compose.yaml", "services: {job: {image: job, env_file: a.env}}")]).unwrap();
     has(&imported.summary.unwrap().unsupported.concat(), &["job.env_file: neither the file nor an example"]);
 }
+
+#[test]
+fn an_example_is_found_in_camel_case_and_above_the_compose_file() {
+    let from = ["ops/live/compose.yaml".to_owned()];
+    for example in ["ops/live/.envExample", "ops/.env.example"] {
+        for keys in ["env_file: .env", "environment: {LEVEL: $LEVEL}"] {
+            let compose = format!("services: {{job: {{image: job, {keys}}}}}");
+            let request = super::Request { from: &from, ..request() };
+            let imported = with(&request, &[(from[0].as_str(), &compose), (example, EXAMPLE)]).unwrap();
+            has(&imported.text, &["${LEVEL:-info}"]);
+        }
+    }
+}

@@ -69,3 +69,16 @@ fn an_override_file_is_left_out_if_it_only_serves_development() {
         assert_eq!(with_keys(keys), "compose.yaml compose.override.yml | ", "{keys}");
     }
 }
+
+#[test]
+fn a_file_in_an_unusual_folder_is_chosen_only_if_it_is_the_only_one() {
+    let found = |paths: &str| {
+        let all = crate::import::candidates(paths.split(' ').map(str::to_owned));
+        (crate::import::is_only_choice(&all), all.join(" "))
+    };
+    assert_eq!(found("composer.json src/shop/compose.yaml src/a.yml"), (true, "src/shop/compose.yaml".into()));
+    assert_eq!(found("a/b/compose.yml ui/docker-compose.yml"), (false, "ui/docker-compose.yml a/b/compose.yml".into()));
+    for path in ["examples/compose.yaml", "api/compose.test.yaml"] {
+        assert_eq!(found(path), (false, path.into()));
+    }
+}

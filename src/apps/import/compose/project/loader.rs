@@ -88,8 +88,12 @@ impl Loader<'_> {
         let mut dotenv = outer.with_files(self.folder, &present);
         let mut read = Vec::<String>::new();
         for path in &missing {
-            // Such a project is often started with the `.env` at the top of the repository.
-            let above = || examples::find(self.folder, ".env").filter(|_| self.scopes.is_empty() && present.is_empty());
+            // Such a project is often started with the `.env` above it, or at the top of the repository.
+            let above = || {
+                examples::find_above(self.folder, &default[0])
+                    .or_else(|| examples::find(self.folder, ".env"))
+                    .filter(|_| self.scopes.is_empty() && present.is_empty())
+            };
             match examples::find(self.folder, path).or_else(above) {
                 Some(example) => {
                     dotenv.add_examples(self.folder, &example);

@@ -17,13 +17,31 @@ use crate::import::{Folder, Node, Plan};
 const WORDS: &str = "traefik caddy nginx proxy https ssl tls server vps coolify dokploy swarm example";
 /// Beside [`OTHER`], the words of files that no production runs.
 const FOR_TESTS: [&str; 6] = ["e2e", "qa", "perf", "tests", "debug", "demo"];
+/// The words of paths with samples.
+const ASIDE: [&str; 7] = ["docs", "example", "examples", "samples", "fixtures", "testdata", "templates"];
+/// How many files a hint lists.
+const MOST_NAMED: usize = 20;
 const PROXIES: [&str; 4] = ["traefik", "caddy", "nginx", "haproxy"];
 
 fn is_compose_name(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
     let has = |wanted: &[&str]| name.split(['.', '-', '_']).any(|word| wanted.contains(&word));
     let is_plain = path.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"./-_".contains(&byte));
-    is_plain && has(&["compose"]) && has(&["yml", "yaml"]) && FOLDERS.contains(&parent(path).as_str())
+    is_plain && has(&["compose"]) && has(&["yml", "yaml"])
+}
+
+/// The Compose files among the paths of a repository, those nearest to its top first.
+pub(crate) fn candidates(paths: impl Iterator<Item = String>) -> Vec<String> {
+    let mut all = Vec::from_iter(paths.filter(|path| is_compose_name(path)));
+    all.sort_by_cached_key(|path| (path.matches('/').count(), path.clone()));
+    all.truncate(MOST_NAMED);
+    all
+}
+
+/// Whether these are one file, and its path does not say that it serves something other than the app.
+pub(crate) fn is_only_choice(candidates: &[String]) -> bool {
+    let is_aside = |word: &str| OTHER.contains(&word) || FOR_TESTS.contains(&word) || ASIDE.contains(&word);
+    matches!(candidates, [path] if !path.to_ascii_lowercase().split(['/', '.', '-', '_']).any(is_aside))
 }
 
 /// All Compose files in the usual folders.
@@ -42,7 +60,9 @@ pub(in crate::import) fn all(folder: &Folder<'_>) -> Vec<String> {
             .extend(words.filter(|word| word.contains("compose")).map(|word| word.trim_start_matches("./").to_owned()));
     }
     let mut all = found::with_known_name(folder);
-    names.retain(|path| is_compose_name(path) && !all.contains(path) && folder.is_file(path));
+    names.retain(|path| {
+        is_compose_name(path) && FOLDERS.contains(&parent(path).as_str()) && !all.contains(path) && folder.is_file(path)
+    });
     all.extend(names.into_iter().take(MOST_FILES));
     all
 }

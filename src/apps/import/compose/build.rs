@@ -31,6 +31,8 @@ pub(super) struct Build {
     pub(super) stage: Option<Stage>,
     /// The stage or the Dockerfile for development that the file names, and that this build replaces.
     pub(super) replaces: Option<String>,
+    /// The `ARG`s of its Dockerfile, each with whether it has a default.
+    pub(super) arguments: BTreeMap<String, bool>,
     /// The lines of its `.dockerignore`.
     ignored: Vec<String>,
 }
@@ -112,6 +114,7 @@ impl Build {
             obstacle,
             stage: None,
             replaces: None,
+            arguments: BTreeMap::new(),
             ignored: Vec::new(),
         };
         if obstacle.is_none() {
@@ -124,9 +127,9 @@ impl Build {
 
     /// That of the Dockerfile in a folder, if it has one.
     pub(super) fn of_folder(context: String, folder: &Folder<'_>) -> Option<Self> {
-        let (dockerfile, ignored) = ("Dockerfile".to_owned(), Vec::new());
+        let (dockerfile, arguments, ignored) = ("Dockerfile".to_owned(), BTreeMap::new(), Vec::new());
         let mut build =
-            Self { context, dockerfile, target: None, obstacle: None, stage: None, replaces: None, ignored };
+            Self { context, dockerfile, target: None, obstacle: None, stage: None, replaces: None, arguments, ignored };
         folder.mounted_text(&build.path(&build.dockerfile))?;
         build.read(folder, &BTreeMap::new());
         Some(build)
@@ -145,7 +148,9 @@ impl Build {
             self.replaces = Some(std::mem::replace(&mut self.dockerfile, sibling));
             self.target = None;
         }
-        let stages = dockerfile::stages(&folder.text(&self.path(&self.dockerfile)).unwrap_or_default(), arguments);
+        let text = folder.text(&self.path(&self.dockerfile)).unwrap_or_default();
+        self.arguments = dockerfile::arguments(&text);
+        let stages = dockerfile::stages(&text, arguments);
         let named = |name: &String| stages.iter().find(|stage| stage.name.eq_ignore_ascii_case(name));
         let mut stage = self.target.as_ref().map_or(stages.last(), named);
         if let Some(old) = stage.filter(|stage| is_for_development(&stage.name))

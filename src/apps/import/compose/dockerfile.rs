@@ -128,6 +128,20 @@ impl Stage {
     }
 }
 
+/// The names of the `ARG`s of all stages, each with whether it has a default.
+pub(super) fn arguments(text: &str) -> BTreeMap<String, bool> {
+    let mut all = BTreeMap::<String, bool>::new();
+    for line in instructions(text) {
+        let mut parts = line.split_whitespace();
+        if parts.next().is_some_and(|keyword| keyword.eq_ignore_ascii_case("ARG")) {
+            for part in parts {
+                *all.entry(part.split('=').next().unwrap_or(part).to_owned()).or_default() |= part.contains('=');
+            }
+        }
+    }
+    all
+}
+
 /// All stages, in their order. `arguments` are those of the build.
 pub(super) fn stages(text: &str, arguments: &BTreeMap<String, String>) -> Vec<Stage> {
     let (mut done, mut current, mut global) = (Vec::<Stage>::new(), None::<Stage>, BTreeMap::new());

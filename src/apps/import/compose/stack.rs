@@ -5,6 +5,7 @@
 //! remains is written into the plan.
 
 mod addresses;
+mod arguments;
 mod attributes;
 mod builds;
 mod checks;

@@ -163,3 +163,19 @@ fn a_large_folder_is_copied_from_the_image_that_has_it() {
     assert_eq!((copied.lost.as_str(), &copied.file["processes"]["migrate"]["after"]), ("", &json!(["web-files"])));
     has(&with("FROM node\nCOPY src /src").lost, &["`COPY ./sql /sql` in a Dockerfile FROM its image"]);
 }
+
+#[test]
+fn an_unset_build_argument_is_lost_unless_the_dockerfile_has_a_default() {
+    let lost = |dockerfile: &str| web("build: {args: {API: '${API}'}}", &[("Dockerfile", dockerfile)]).lost;
+    has(&lost("FROM node AS pages\nARG API\nFROM nginx"), &["API has no value and no default"]);
+    for dockerfile in ["FROM node\nARG API=/api", "ARG API=\nFROM node\nARG API", "FROM node"] {
+        assert_eq!(lost(dockerfile), "", "{dockerfile}");
+    }
+}
+
+#[test]
+fn a_build_for_production_gets_the_variables_that_the_server_for_development_read() {
+    let keys = "build: {dockerfile: Dockerfile.dev}, environment: {VITE_TITLE: Shop, VITE_OTHER: a, MODE: slow}";
+    let files = [("Dockerfile.dev", "FROM node"), ("Dockerfile", "FROM node\nARG VITE_TITLE\nARG MODE=fast\nCMD a")];
+    assert_eq!(web(keys, &files).file["build"]["env"], json!({"VITE_TITLE": "Shop"}));
+}

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::member::Member;
 use super::public::Host;
 use super::variables::Variables;
-use super::{development, passwords, ports, template, values};
+use super::{arguments, development, passwords, ports, template, values};
 use crate::import::placeholder::{has_bracketed, is_placeholder, is_placeholder_host};
 use crate::import::secret::is_secret;
 use crate::import::{Node, Plan, amounts};
@@ -118,10 +118,11 @@ pub(super) fn replace(
     for member in members.iter_mut().filter(|one| one.service.is_built() || !(is_template || one.service.is_tool())) {
         let is_own = |outer: &u16| member.published.iter().any(|(own, target)| own == outer && own == target);
         let of_others = Vec::from_iter(published.iter().filter(|(outer, _)| !is_own(outer)).cloned());
-        let (bundled, arguments) = (bundled(member), member.service.keys.get("build").get("args").pairs());
+        let (bundled, passed) = (bundled(member), member.service.keys.get("build").get("args").pairs());
         for (name, (from, value)) in &mut member.env {
             if bundled.iter().any(|start| name.starts_with(start)) && LOCAL.iter().any(|it| value.contains(it)) {
-                if !hosts.is_empty() && arguments.iter().all(|(argument, ..)| argument != name) {
+                let is_passed = passed.iter().any(|(other, ..)| other == name);
+                if !(hosts.is_empty() || is_passed || arguments::is_inherited(member.service, name)) {
                     let advice = format!(
                         "only the build reads {name}, so the pages keep the address that they are built with; add \
                          `ARG {name}` to the Dockerfile, and the public address to `build.env`"
@@ -181,6 +182,7 @@ pub(super) fn in_argument(
     // Only a front end on the app's own host can use a path of that host.
     let is_of_web = members.iter().filter(|member| member.process == WEB).any(|web| {
         web.service.keys.get("build").get("args").pairs().iter().any(|(_, own, _)| own.origin() == from.origin())
+            || web.env.get(name).is_some_and(|(own, _)| own.origin() == from.origin())
     });
     let is_for_browsers = FOR_BROWSERS.iter().any(|start| name.starts_with(start));
     let is_bare_api = ["", "/"].contains(&path) && is_of_web && is_for_browsers && has_word(name, "API BACKEND SERVER");

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::super::build::Build;
 use super::super::service::Service;
 use super::member::Member;
-use super::{File, addresses, databases, obstacles};
+use super::{File, addresses, arguments, databases, obstacles};
 use crate::import::Plan;
 use crate::import::secret::is_secret;
 
@@ -18,8 +18,6 @@ const ROOT_IMAGES: [&str; 2] = ["openresty", "frankenphp"];
 /// Programs in a command that only root can run.
 const ROOT_PROGRAMS: &str =
     "supervisord nginx apache2-foreground apache2ctl cron crond chown gosu su-exec apt-get apk pip";
-/// The bundlers write these variables into the pages, so they are no secrets.
-const PUBLIC: [&str; 5] = ["VITE_", "REACT_APP_", "NEXT_PUBLIC_", "NUXT_PUBLIC_", "PUBLIC_"];
 
 /// Gives the app's image to the built members if it can serve them all. They then get every config var.
 pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
@@ -80,7 +78,7 @@ fn root_reason(member: &Member<'_, '_>, build: &Build, file: &File<'_, '_>) -> O
 }
 
 /// Writes how the image of a member is built.
-pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+pub(super) fn write<'a>(member: &Member<'_, 'a>, members: &[Member<'_, '_>], file: &File<'_, 'a>, plan: &mut Plan) {
     let service = member.service;
     let Some(build) = &service.build else { return };
     let is_owner = |one: &&Service<'_>| one.origin == service.origin && one.keys.get("build").exists();
@@ -103,7 +101,7 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &
         let new = build.target.as_ref().unwrap_or(&build.dockerfile);
         from.remark(&format!("{old} is for development, so {new} is built instead"));
     }
-    write_arguments(owner.unwrap_or(service), place, members, file, plan);
+    write_arguments(owner.unwrap_or(service), member, place, members, file, plan);
     if let Some(why) = root_reason(member, build, file).filter(|_| !service.keys.get("user").exists()) {
         plan.put(&service.node, &["processes", &member.process, "user"], "root");
         service.node.remark(&format!("runs as root, because {why}; that needs `bko-install app allow-root`"));
@@ -111,24 +109,21 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &
     name_the_rest(service);
 }
 
-fn write_arguments(
-    service: &Service<'_>,
+fn write_arguments<'a>(
+    service: &Service<'a>,
+    member: &Member<'_, 'a>,
     place: &[&str],
     members: &[Member<'_, '_>],
     file: &File<'_, '_>,
     plan: &mut Plan,
 ) {
-    for (name, from, written) in service.keys.get("build").get("args").pairs() {
+    for (name, from, value) in arguments::all(service, member, file) {
         from.take();
-        let value = written.map(|written| file.dotenv.expand(&written)).or_else(|| file.dotenv.get(&name).cloned());
         let Some((text, value)) = value.and_then(|value| Some((value.plain()?, value))) else {
-            from.remark(&format!(
-                "{name} has no value, so the Dockerfile's default counts; to set it, add it to `build.env`"
-            ));
+            arguments::report_unset(service, &name, &from, plan);
             continue;
         };
-        let is_public = PUBLIC.iter().any(|start| name.starts_with(start));
-        if !is_public && (value.has_secret || is_secret(&name, &text)) {
+        if !arguments::is_public(&name) && (value.has_secret || is_secret(&name, &text)) {
             from.leave(&format!(
                 "{name} looks secret; set it as a config var, list it in `build.secrets`, and read it with RUN \
                  --mount=type=secret,id={name}"

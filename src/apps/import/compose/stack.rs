@@ -129,6 +129,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     names::rename_hosts(&mut members, file);
     release::choose(&mut members, file);
     builds::share_image(&mut members, file);
+    members.iter_mut().for_each(|member| unset::fill_port(member, &hosts, &mut variables));
     for member in members.iter_mut().filter(|member| member.process != RELEASE && !process::is_once(member, file)) {
         mounts::add_uploads(member, file.folder);
         mounts::add_declared(member);

@@ -34,3 +34,18 @@ fn the_review_asks_for_an_unset_variable_and_names_one_that_decides_a_port_or_a_
     assert_eq!(summary.optional, ["ADMIN_PASSWORD"]);
     has(&summary.to_string(), &["May be set:    ADMIN_PASSWORD"]);
 }
+
+#[test]
+fn an_unset_port_is_that_of_the_process_or_stays_unset() {
+    let text = "
+services:
+  web: {image: shop/pages, ports: ['80:80'], environment: {PORT: $PORT}}
+  api: {build: api, ports: ['8000:3000'], environment: {PORT: $PORT}, command: serve --port $PORT}
+  job: {build: job, environment: {PORT: $JOB_PORT}}
+";
+    let (file, _) = import(&[("compose.yaml", text)]);
+    let ports = ["web", "api", "job"].map(|name| file["processes"][name]["env"]["PORT"].clone());
+    assert_eq!(ports, ["${COMPOSE_PORT-}", "3000", "${JOB_PORT-}"].map(|port| json!(port)));
+    assert_eq!(file["processes"]["api"]["args"], json!(["serve", "--port", "3000"]));
+    assert_eq!(file["config"], json!(null));
+}

@@ -26,6 +26,8 @@ const NAMES_PER_NOTE: usize = 6;
 const IN_EXAMPLE: &str = "The example of its env file has only a placeholder.";
 /// The start of the variables with the app's own address.
 pub(super) const APP_ADDRESS: &str = "SHPYRD_APP";
+/// The config var for an unset `${PORT}`. The platform reserves the name `PORT`.
+pub(super) const UNSET_PORT: &str = "COMPOSE_PORT";
 
 #[derive(Default)]
 pub(super) struct Variables {
@@ -348,6 +350,7 @@ impl Variables {
         let shared = self.shared_defaults.remove(name);
         let default = self.expand_at(shared.as_deref().unwrap_or(default), depth + 1);
         self.shared_defaults.extend(shared.map(|written| (name.to_owned(), written)));
+        let name = if name == "PORT" && default.is_empty() { UNSET_PORT } else { name };
         if default.is_empty() {
             self.unset.insert(name.to_owned());
         }

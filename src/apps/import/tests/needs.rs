@@ -179,3 +179,22 @@ fn a_build_for_production_gets_the_variables_that_the_server_for_development_rea
     let files = [("Dockerfile.dev", "FROM node"), ("Dockerfile", "FROM node\nARG VITE_TITLE\nARG MODE=fast\nCMD a")];
     assert_eq!(web(keys, &files).file["build"]["env"], json!({"VITE_TITLE": "Shop"}));
 }
+
+#[test]
+fn each_form_of_a_local_address_gets_the_public_one() {
+    for (name, value, want) in [
+        ("PUBLIC_SOCKET", "ws://127.0.0.1:8000/live", "wss://${SHPYRD_SITE_API_HOST}/live"),
+        ("PUBLIC_API", "localhost:8000", "${SHPYRD_SITE_API_HOST}"),
+        ("PUBLIC_FILES", "http://localhost:${OUTER:-8000}/a", "${SHPYRD_SITE_API_URL}/a"),
+        ("COOKIE_DOMAIN", "localhost:80", "${SHPYRD_SITE_API_HOST}"),
+        ("SITE_DOMAIN", "${DOMAIN:-localhost}", "${DOMAIN:-${SHPYRD_SITE_API_HOST}}"),
+        ("CORS", "http://localhost:5173,https://shop.org", "${SHPYRD_APP_URL},https://shop.org"),
+        ("APP_HOST", "127.0.0.1:8000", "127.0.0.1:8000"),
+        ("MAIL_DOMAIN", "localhost", "localhost"),
+        ("APP_CACHE", "redis://localhost:8000", "redis://localhost:8000"),
+    ] {
+        let api = format!("image: a/api, ports: ['8000:8000'], environment: {{{name}: '{value}'}}");
+        let text = format!("services: {{web: {{image: a/web, ports: ['80:80']}}, api: {{{api}}}}}");
+        assert_eq!(convert(&[("compose.yaml", text.as_str())]).file["processes"]["api"]["env"][name], want);
+    }
+}

@@ -106,7 +106,7 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     members.iter_mut().for_each(|member| proxy::remove_tls(member, file, plan));
     proxy::remove_resolver(&mut members, file, plan);
     mounts::share_written(&mut members);
-    members.iter_mut().for_each(development::settle_command);
+    members.iter_mut().for_each(|member| development::settle_command(member, file.folder));
     if !(is_template || is_coolify) {
         passwords::generate(&mut members, &hosts, &mut variables);
     }

@@ -198,3 +198,11 @@ fn each_form_of_a_local_address_gets_the_public_one() {
         assert_eq!(convert(&[("compose.yaml", text.as_str())]).file["processes"]["api"]["env"][name], want);
     }
 }
+
+#[test]
+fn a_command_stays_if_the_start_script_of_the_image_is_missing() {
+    let dockerfile = ("Dockerfile", "FROM node\nWORKDIR /app\nCOPY . .\nCMD ./start.sh");
+    let keys = "build: ., command: nodemon app.js";
+    assert_eq!(web(keys, &[dockerfile]).file["processes"]["web"]["args"], json!(["nodemon", "app.js"]));
+    assert_eq!(web(keys, &[dockerfile, ("start.sh", "node app.js")]).file["processes"]["web"]["args"], Value::Null);
+}

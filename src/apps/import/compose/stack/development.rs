@@ -1,5 +1,6 @@
 //! What in a Compose file only serves development: tools, published ports of servers, and commands that reload. Pure.
 
+use super::super::build::Build;
 use super::super::interpolation::Dotenv;
 use super::super::jobs::{self, Role};
 use super::super::service::Service;
@@ -166,8 +167,18 @@ pub(super) fn is_server(line: &str) -> bool {
     SERVERS.split(',').any(|server| line.contains(&format!(" {server} ")))
 }
 
+/// Whether the image's command is a script such as `./start.sh` that the Dockerfile neither copies nor creates.
+fn lacks_start_script(build: &Build, folder: &Folder<'_>) -> bool {
+    let Some(stage) = &build.stage else { return false };
+    let script = stage.command.split(' ').next().and_then(|program| program.strip_prefix("./"));
+    let Some(script) = script.filter(|script| script.ends_with(".sh")) else { return false };
+    let dockerfile = folder.mounted_text(&build.path(&build.dockerfile)).unwrap_or_default();
+    let is_copied = |source: &str| source.contains('*') || folder.is_file(&build.path(&format!("./{source}/{script}")));
+    dockerfile.matches(script).count() == 1 && !stage.copies.iter().any(|copied| is_copied(&copied.source))
+}
+
 /// Takes reloading and servers for development out of the command of own code, or says that they stay.
-pub(super) fn settle_command(member: &mut Member<'_, '_>) {
+pub(super) fn settle_command(member: &mut Member<'_, '_>, folder: &Folder<'_>) {
     let Some(build) = &member.service.build else { return };
     let (entrypoint, default) =
         build.stage.as_ref().map_or(("", ""), |it| (it.entrypoint.as_str(), it.command.as_str()));
@@ -183,12 +194,12 @@ pub(super) fn settle_command(member: &mut Member<'_, '_>) {
     if is_idle(&line) && listens && member.entrypoint.is_none() && !default.is_empty() && !is_idle(default) {
         command.from.needless("this keeps the container open for a developer, so the image's own command runs instead");
         member.command = None;
-        settle_command(member);
+        settle_command(member, folder);
     } else if is_server(&line) {
         let is_same_port = words::port(&command.words).is_none_or(|port| build.port() == Some(port));
         // The line may also migrate, and a worker may share the image of a server.
         let is_alone = !line.contains(['&', ';', '\n']) && member.entrypoint.is_none();
-        let is_like_default = !default.is_empty() && is_same_port && is_alone;
+        let is_like_default = !default.is_empty() && is_same_port && is_alone && !lacks_start_script(build, folder);
         let is_worker = line.contains("worker") || member.service.name.contains("worker");
         if is_image_for_development || is_worker || !(build.replaces.is_some() || is_like_default) {
             return command.from.remark(&format!("this {SERVER_ADVICE}"));

@@ -90,11 +90,18 @@ fn word_length(rest: &str, first: char) -> Option<usize> {
 pub(super) fn without_tls(text: &str) -> Option<Plain> {
     let all = parse(text).filter(|all| all.iter().all(|one| !one.words[0].starts_with("ssl_verify_client")))?;
     let serves = |one: &&Directive<'_>| one.words[0].ends_with("_pass") || one.words[0] == "try_files";
-    let mut serving = all.iter().filter(serves).map(|one| one.server);
-    let main = serving.next()??;
     let is_tls = |one: &Directive<'_>| one.words[0] == "listen" && one.words.contains(&"ssl");
     let is_redirect =
         |one: &Directive<'_>| one.words[0] == "return" && one.words.iter().any(|word| word.contains("https://"));
+    // A `return` outside any `location` or `if` answers each request, so the locations of its server never run.
+    let is_nested = |one: &Directive<'_>| {
+        let mut around = all.iter().filter(|block| block.span.start < one.span.start && one.span.end <= block.span.end);
+        around.any(|block| block.server.is_some())
+    };
+    let redirects = all.iter().filter(|one| is_redirect(one)).take(MOST_DIRECTIVES);
+    let always_redirecting = Vec::from_iter(redirects.filter(|one| !is_nested(one)).map(|one| one.server));
+    let mut serving = all.iter().filter(serves).map(|one| one.server).filter(|it| !always_redirecting.contains(it));
+    let main = serving.next()??;
     let redirecting = Vec::from_iter(all.iter().filter(|one| is_redirect(one)).filter_map(|one| one.server));
     let others = Vec::from_iter((0..all.len()).filter(|index| all[*index].words == ["server"] && *index != main));
     let ends_tls = all.iter().any(|one| one.server == Some(main) && is_tls(one));
@@ -199,7 +206,12 @@ mod tests {
         let want = "upstream api { server api:80; }\n\nserver {\n listen 80 default_server; # a } b\n server_name ${NAME};\n \
                     location ~ \"^/a{2}\" { proxy_set_header X-Forwarded-Proto $http_x_forwarded_proto; proxy_pass http://api; } }";
         assert_eq!((plain.text.as_str(), plain.files), (want, vec!["/c/a.pem".to_owned()]));
+        let unreached = REDIRECT.replace("root /a;", "proxy_pass http://api;");
+        assert_eq!(without_tls(&format!("upstream api {{ server api:80; }}\n{unreached}\n{main}")).unwrap().text, want);
         for text in [
+            format!(
+                "server {{ location /a {{ proxy_pass http://a; }} location / {{ return 301 https://a; }} }}\n{main}"
+            ),
             format!("{main}\n{main}"),
             format!("server {{ listen 80; root /public; }}\n{main}"),
             main.replace("server_name", "ssl_verify_client on; server_name"),

@@ -113,6 +113,12 @@ fn a_kept_caddy_serves_any_host_over_plain_http() {
         let (file, _, summary) = run(text);
         assert!(!summary.whole && !file.to_string().contains("trusted_proxies"), "{text}");
     }
+    let beside = ":5555 {\nrespond 200\n}\n";
+    let (file, ..) = run(&format!("a.example {{\nfile_server\n}}\n{beside}"));
+    let copy = file["processes"]["web"]["files"][0]["content"].as_str().unwrap_or_default().replace("\n\n", "\n");
+    assert_eq!(copy, format!("{want}{beside}"));
+    let (file, ..) = run(&format!("shop.lan {{\nfile_server\n}}\n{beside}"));
+    assert!(!file.to_string().contains("trusted_proxies"));
     let (_, notes, summary) = run("shop.localhost:80 {\nfile_server\n}");
     assert!(summary.hosts.is_empty() && !summary.whole, "{notes}");
 

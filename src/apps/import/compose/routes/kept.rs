@@ -4,7 +4,7 @@ use super::super::nginx::{self, Plain};
 use super::super::ports;
 use super::super::service::Service;
 use super::proxies::Proxies;
-use super::{caddy, configured};
+use super::{caddy, configured, for_public_names};
 
 /// Where Docker answers for the names of containers.
 const DOCKER_RESOLVER: &str = "127.0.0.11";
@@ -40,8 +40,14 @@ fn names(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<Vec<String>> 
 pub(super) fn plain_caddyfile(proxy: &Service<'_>, proxies: &Proxies<'_, '_>) -> Option<(String, Plain)> {
     let is_public = |port| ports::is_public(proxy, port, proxies.dotenv);
     let has_https = ports::is_listed(proxy, 443, proxies.dotenv);
+    let all = (proxy.program().0 == "caddy").then(|| configured::caddyfile(proxy, proxies))??;
+    let (on_own_ports, named): (Vec<_>, Vec<_>) = all.into_iter().partition(caddy::plain::has_own_port);
     // Without port 443, an unset variable is likely to hold `:80`.
-    names(proxy, proxies).filter(|names| has_https || !names.contains(&String::new()))?;
+    let names = caddy::names(named).filter(|names| has_https || !names.contains(&String::new()))?;
+    // A site on its own port gets the proxy published, so a site for a local name must not serve every host.
+    if !on_own_ports.is_empty() && for_public_names(names.iter().map(String::as_str)).is_err() {
+        return None;
+    }
     // Pages that only a private port has must not move to a public one.
     if !ports::is_listed(proxy, 80, proxies.dotenv)
         || ((has_https || has_tls(proxy, proxies)) && !is_public(443) && is_public(80))

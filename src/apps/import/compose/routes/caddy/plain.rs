@@ -18,6 +18,15 @@ fn only_redirects(site: &Directive) -> bool {
         && site.inner().iter().all(|one| is_redirect(one) || is_among("tls log", one.name()))
 }
 
+/// Whether a site such as `:5555` serves plain HTTP for any host on a port of its own, and so needs no change.
+pub(in crate::import::compose::routes) fn has_own_port(site: &Directive) -> bool {
+    let is_own = |address: &str| matches!(name_and_port(address), (None, port) if port != 80 && port != 443);
+    site.block.is_some()
+        && site.name().starts_with(':')
+        && addresses(site).all(is_own)
+        && site.inner().iter().all(|one| one.name() != "tls")
+}
+
 fn is_bound(one: &Directive) -> bool {
     let kind = if one.name().starts_with('@') || one.name() == "not" { &one.words[1..] } else { &one.words[..] };
     let to = one.words.iter().skip(1);
@@ -27,16 +36,16 @@ fn is_bound(one: &Directive) -> bool {
         || one.inner().iter().any(is_bound)
 }
 
-/// None unless one site serves pages, on the usual ports, and all others only redirect. `all` are the directives of
-/// `text`, with the values of its variables.
+/// None unless one site serves pages on the usual ports, and all others only redirect or have a port of their own. `all`
+/// are the directives of `text`, with the values of its variables.
 pub(in crate::import::compose::routes) fn without_names(text: &str, all: Vec<Directive>) -> Option<Plain> {
     if all.iter().any(is_bound) || text.contains("<<") {
         return None;
     }
     let is_bare = all.iter().find(|one| !one.words.is_empty())?.block.is_none();
     let (options, blocks) = split(all);
-    let is_snippet = |one: &Directive| one.name().starts_with('(');
-    let serving = Vec::from_iter(blocks.iter().filter(|one| !is_snippet(one) && !only_redirects(one)));
+    let is_unchanged = |one: &Directive| one.name().starts_with('(') || has_own_port(one);
+    let serving = Vec::from_iter(blocks.iter().filter(|one| !is_unchanged(one) && !only_redirects(one)));
     let [main] = serving[..] else { return None };
     let is_usual = |address: &str| {
         [80, 443].contains(&name_and_port(address).1)
@@ -60,7 +69,7 @@ pub(in crate::import::compose::routes) fn without_names(text: &str, all: Vec<Dir
             let block = blocks.next().filter(|_| opens || is_bare)?;
             if std::ptr::eq(block, main) {
                 (new, opens) = (":80 {\n".to_owned(), true);
-            } else if !is_snippet(block) {
+            } else if !is_unchanged(block) {
                 skipped = Some(0);
             }
         } else if is_among(FOR_CERTIFICATES, first) || (first == "header_up" && words.contains(&"{scheme}")) {

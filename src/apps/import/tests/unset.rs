@@ -40,12 +40,12 @@ fn an_unset_port_is_that_of_the_process_or_stays_unset() {
     let text = "
 services:
   web: {image: shop/pages, ports: ['80:80'], environment: {PORT: $PORT}}
-  api: {build: api, ports: ['8000:3000'], environment: {PORT: $PORT}, command: serve --port $PORT}
+  api: {build: api, ports: ['8000:3000'], environment: {PORT: $PORT}, command: serve --port=$PORT}
   job: {build: job, environment: {PORT: $JOB_PORT}}
 ";
     let (file, _) = import(&[("compose.yaml", text)]);
     let ports = ["web", "api", "job"].map(|name| file["processes"][name]["env"]["PORT"].clone());
     assert_eq!(ports, ["${COMPOSE_PORT-}", "3000", "${JOB_PORT-}"].map(|port| json!(port)));
-    assert_eq!(file["processes"]["api"]["args"], json!(["serve", "--port", "3000"]));
+    assert_eq!(file["processes"]["api"]["args"], json!(["serve", "--port=3000"]));
     assert_eq!(file["config"], json!(null));
 }

@@ -34,7 +34,7 @@ use bko_apps_core::foreign_files::{self, Format};
 use indexmap::IndexSet;
 
 use self::choice::Databases;
-pub(crate) use self::compose::project::others::{candidates, is_only_choice};
+pub(crate) use self::compose::project::others::{candidates, choose_nested};
 use self::compose::project::{Project, found, others};
 use self::folder::{Folder, IsExecutable, List, Load, load_text};
 use self::node::Node;
@@ -129,18 +129,27 @@ fn unread_in(folder: &Folder<'_>, read: &[String], load: Load<'_>) -> Vec<String
     all.into_iter().filter(|name| !read.contains(name)).collect()
 }
 
+/// Whether an `app.json` has no setting, so that a Compose project says more about the app.
+fn only_describes(folder: &Folder<'_>, file: &str) -> bool {
+    let descriptive = ["name", "description", "repository", "logo", "keywords", "website", "success_url"];
+    let top = serde_json::from_str::<serde_json::Value>(&folder.mounted_text(file).unwrap_or_default());
+    top.is_ok_and(|top| top.as_object().is_some_and(|keys| keys.keys().all(|key| descriptive.contains(&key.as_str()))))
+}
+
 /// The files that belong together.
 fn sources(request: &Request<'_>, load: Load<'_>) -> Result<Vec<Source>, String> {
     let mut files = Vec::from_iter(request.from.iter().map(String::as_str));
     if files.is_empty() {
+        let mut folder = Folder::of("", None, load);
+        folder.is_standalone = request.is_standalone;
+        folder.list = request.list;
         files = match *foreign_files::find(|name| load_text(load, name)) {
             [(app, Format::AppJson), (manifest, Format::HerokuYml), ..] => vec![app, manifest],
-            [] | [(_, Format::Compose), ..] => {
-                let mut folder = Folder::of("", None, load);
-                folder.is_standalone = request.is_standalone;
-                folder.list = request.list;
-                return found::choose(&folder);
-            }
+            [] | [(_, Format::Compose), ..] => return found::choose(&folder),
+            [(file, Format::AppJson), ..] if only_describes(&folder, file) => match found::choose(&folder) {
+                Ok(project) if !project.is_empty() => return Ok(project),
+                _ => vec![file],
+            },
             [(file, _), ..] => vec![file],
         };
     }

@@ -76,8 +76,9 @@ pub(crate) async fn run(cli: &Cli, args: InitArgs) -> Outcome {
     };
     let mut imported = if args.blank { Ok(None) } else { import::import(&request, &load) };
     let nested = if !args.blank && matches!(imported, Ok(None)) { compose_files(&here) } else { Vec::new() };
-    if import::is_only_choice(&nested) {
-        request.from = &nested;
+    let chosen = import::choose_nested(&nested, &load);
+    if !chosen.is_empty() {
+        request.from = &chosen;
         imported = import::import(&request, &load);
     }
     let hint = "fix the file, choose another one with --from FILE, or skip the import with --blank";

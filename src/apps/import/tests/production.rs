@@ -20,6 +20,7 @@ fn a_file_for_production_is_found_by_its_name() {
         "docker/docker-compose-prod.yaml",
         "deploy/prod/compose.yml",
         ".docker/compose.prod.yml",
+        "deploy/docker/compose.prod.yml",
     ] {
         assert_eq!(chosen(&[(name, ALONE)]), format!("{name} | "));
         let others = [("compose.yaml", BASE), ("compose.override.yaml", "{"), (name, ALONE)];
@@ -71,14 +72,31 @@ fn an_override_file_is_left_out_if_it_only_serves_development() {
 }
 
 #[test]
-fn a_file_in_an_unusual_folder_is_chosen_only_if_it_is_the_only_one() {
+fn files_in_an_unusual_folder_are_chosen_only_if_no_other_folder_competes() {
     let found = |paths: &str| {
         let all = crate::import::candidates(paths.split(' ').map(str::to_owned));
-        (crate::import::is_only_choice(&all), all.join(" "))
+        let load = |path: &str| all.iter().any(|one| one == path).then(|| Ok(ALONE.as_bytes().to_vec()));
+        format!("{} | {}", crate::import::choose_nested(&all, &load).join(" "), all.join(" "))
     };
-    assert_eq!(found("composer.json src/shop/compose.yaml src/a.yml"), (true, "src/shop/compose.yaml".into()));
-    assert_eq!(found("a/b/compose.yml ui/docker-compose.yml"), (false, "ui/docker-compose.yml a/b/compose.yml".into()));
+    assert_eq!(found("composer.json src/shop/compose.yaml src/a.yml"), "src/shop/compose.yaml | src/shop/compose.yaml");
+    assert_eq!(found("a/b/compose.yml ui/docker-compose.yml"), " | ui/docker-compose.yml a/b/compose.yml");
     for path in ["examples/compose.yaml", "api/compose.test.yaml"] {
-        assert_eq!(found(path), (false, path.into()));
+        assert_eq!(found(path), format!(" | {path}"));
     }
+    let several = found("api/compose.yml src/compose.yml src/compose.prod.yml src/compose.uat.yml");
+    assert!(several.starts_with("src/compose.prod.yml | "), "{several}");
+}
+
+#[test]
+fn a_file_for_the_app_counts_without_a_better_one() {
+    let (app, local) = (("docker-compose.app.yml", ALONE), ("docker-compose.local.yml", ALONE));
+    assert_eq!(chosen(&[app, local]), "docker-compose.app.yml | docker-compose.local.yml");
+    assert_eq!(chosen(&[app, ("compose.yaml", BASE)]), "compose.yaml | docker-compose.app.yml");
+}
+
+#[test]
+fn an_app_json_without_settings_gives_way_to_compose() {
+    let beside = |text: &str| chosen(&[("app.json", text), ("compose.yaml", BASE)]);
+    assert_eq!(beside(r#"{"name": "Shop", "repository": "https://shop.org/code"}"#), "compose.yaml | app.json");
+    assert_eq!(beside(r#"{"name": "Shop", "env": {"A": "1"}}"#), "app.json | compose.yaml");
 }

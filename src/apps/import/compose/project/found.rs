@@ -12,8 +12,22 @@ use crate::import::Folder;
 use crate::import::source::Source;
 
 /// Where Compose files lie, the likeliest first.
-pub(super) const FOLDERS: [&str; 11] =
-    ["", "docker", "deploy", ".docker", "deployment", "deployments", "compose", "infra", "ops", "devops", ".deploy"];
+pub(super) const FOLDERS: [&str; 14] = [
+    "",
+    "docker",
+    "deploy",
+    ".docker",
+    "deployment",
+    "deployments",
+    "compose",
+    "infra",
+    "ops",
+    "devops",
+    ".deploy",
+    "deploy/docker",
+    "deploy/compose",
+    "infra/docker",
+];
 /// In the order in which Compose prefers them.
 const USUAL: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 /// Compose lays the first of these over its file.
@@ -21,6 +35,8 @@ const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 /// The words in the name of a file for production, of one that others build on, and of one for anything else.
 const PRODUCTION: [&str; 5] = ["production", "prod", "prd", "deploy", "live"];
+/// The words that count as one for production if the repository has neither such a file nor a usual one.
+const DEPLOYED: [&str; 4] = ["app", "vps", "coolify", "dokploy"];
 const SHARED: [&str; 2] = ["base", "common"];
 pub(super) const OTHER: [&str; 8] = ["override", "dev", "development", "local", "staging", "stage", "test", "ci"];
 /// What follows the name of a file that its reader is meant to copy.
@@ -78,7 +94,9 @@ fn by_name(folder: &Folder<'_>) -> Result<Vec<Source>, String> {
         // Such as `compose.traefik.prod.yml`. Beside a usual file it may be optional, so it counts only here.
         let has = |path: &str, words: &[&str]| path.split(['/', '.', '-', '_']).any(|word| words.contains(&word));
         let mut all = others::all(folder);
-        all.retain(|path| !folder.is_standalone && has(path, &PRODUCTION) && !has(path, &OTHER));
+        all.retain(|path| !folder.is_standalone && !has(path, &OTHER));
+        let words = if all.iter().any(|path| has(path, &PRODUCTION)) { PRODUCTION.as_slice() } else { &DEPLOYED };
+        all.retain(|path| has(path, words));
         let size = |path: &&String| folder.mounted_text(path).map(|text| text.len());
         let Some(file) = all.iter().max_by_key(size).cloned() else { return Ok(Vec::new()) };
         return first_for_production(folder, &file, all);

@@ -8,17 +8,18 @@ use serde_json::Value;
 
 use super::super::addons;
 use super::found::{self, EXAMPLE_ENDS, FOLDERS, GUIDES, OTHER};
-use super::paths::parent;
+use super::paths::{inside, parent};
 use super::{MOST_FILES, Project, at, defined, items};
+use crate::import::folder::Load;
 use crate::import::source::Source;
 use crate::import::{Folder, Node, Plan};
 
 /// Further words in the names of files. A listing of a large folder is cut off, so these are asked for by name.
-const WORDS: &str = "traefik caddy nginx proxy https ssl tls server vps coolify dokploy swarm example";
+const WORDS: &str = "traefik caddy nginx proxy https ssl tls app server vps coolify dokploy swarm example";
 /// Beside [`OTHER`], the words of files that no production runs.
 const FOR_TESTS: [&str; 6] = ["e2e", "qa", "perf", "tests", "debug", "demo"];
-/// The words of paths with samples.
-const ASIDE: [&str; 7] = ["docs", "example", "examples", "samples", "fixtures", "testdata", "templates"];
+/// The words of paths with samples or tools.
+const ASIDE: [&str; 8] = ["docs", "example", "examples", "samples", "fixtures", "testdata", "templates", "monitoring"];
 /// How many files a hint lists.
 const MOST_NAMED: usize = 20;
 const PROXIES: [&str; 4] = ["traefik", "caddy", "nginx", "haproxy"];
@@ -38,10 +39,25 @@ pub(crate) fn candidates(paths: impl Iterator<Item = String>) -> Vec<String> {
     all
 }
 
-/// Whether these are one file, and its path does not say that it serves something other than the app.
-pub(crate) fn is_only_choice(candidates: &[String]) -> bool {
-    let is_aside = |word: &str| OTHER.contains(&word) || FOR_TESTS.contains(&word) || ASIDE.contains(&word);
-    matches!(candidates, [path] if !path.to_ascii_lowercase().split(['/', '.', '-', '_']).any(is_aside))
+/// The files of the app's project among `candidates`, which lie outside the usual folders. There are none unless one
+/// folder has all files for production, or else all files whose paths do not say that they serve something else.
+pub(crate) fn choose_nested(candidates: &[String], load: Load<'_>) -> Vec<String> {
+    let has = |path: &str, words: &[&str]| {
+        path.to_ascii_lowercase().split(['/', '.', '-', '_']).any(|it| words.contains(&it))
+    };
+    let aside = [OTHER.as_slice(), &FOR_TESTS, &ASIDE].concat();
+    let mut paths = Vec::from_iter(candidates.iter().filter(|path| !has(path, &aside)));
+    if paths.iter().any(|path| has(path, &["prod", "production"])) {
+        paths.retain(|path| has(path, &["prod", "production"]));
+    }
+    let places = Vec::from_iter(BTreeSet::from_iter(paths.iter().map(|path| parent(path))));
+    let [place] = places.as_slice() else { return Vec::new() };
+    if candidates.len() == 1 {
+        return candidates.to_vec();
+    }
+    let load_inside = |name: &str| load(&inside(place, name));
+    let chosen = found::choose(&Folder::of("", None, &load_inside)).unwrap_or_default();
+    chosen.iter().map(|source| inside(place, &source.file)).collect()
 }
 
 /// All Compose files in the usual folders.

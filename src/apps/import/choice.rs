@@ -52,12 +52,12 @@ impl FromStr for Databases {
 
 /// A line about the foreign files that are not read, if there are any.
 pub(crate) fn of_files(unread: &[String]) -> String {
-    let cure = "delete shpyrd.yaml and pass --from";
+    let remedy = "delete shpyrd.yaml and pass --from";
     match unread {
         [] => String::new(),
         // An override file cannot be imported alone.
-        [file] if !file.contains("override") => format!("Skipped {file}. To import it, {cure} {file}.\n"),
-        files => format!("Skipped {}. To choose another file, {cure} FILE.\n", files.join(", ")),
+        [file] if !file.contains("override") => format!("Skipped {file}. To import it, {remedy} {file}.\n"),
+        files => format!("Skipped {}. To choose another file, {remedy} FILE.\n", files.join(", ")),
     }
 }
 

@@ -90,13 +90,13 @@ impl<'a> Node<'a> {
         self.value.unwrap_or(&Value::Null)
     }
 
-    /// Those of a mapping, in their order.
+    /// The entries of a mapping, in their order.
     pub(super) fn entries(&self) -> Vec<Self> {
         self.see();
         if self.peek().is_object() { self.children() } else { Vec::new() }
     }
 
-    /// Those of a list. Any other value is a list of itself.
+    /// The items of a list. Any other value is a list of itself.
     pub(super) fn items(&self) -> Vec<Self> {
         self.see();
         match self.peek() {

@@ -22,7 +22,7 @@ use super::note::{Kind, Note, Origin};
 use super::secret::{Secrets, is_for_secret, is_secret};
 
 const DEFAULT_VOLUME_SIZE: &str = "1Gi";
-/// Of the names of apps, add-ons and volumes.
+/// The limit for the names of apps, add-ons and volumes.
 const LONGEST_NAME: usize = 40;
 const LONGEST_PROCESS: usize = 20;
 

@@ -101,7 +101,7 @@ pub(super) fn read(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) -> Resu
     Ok(())
 }
 
-/// Of several environments, the one with the wanted service, or else that for production.
+/// The environment with the wanted service, or else the one for production.
 fn blueprint<'a>(top: &Node<'a>, wanted: Option<&str>) -> Blueprint<'a> {
     let projects = top.get("projects").items();
     let mut environments = Vec::from_iter(projects.iter().flat_map(|project| project.get("environments").items()));

@@ -89,7 +89,7 @@ impl Source {
         Node::top(self)
     }
 
-    /// Those of its reader, and one for each key that the reader has passed over.
+    /// The notes of its reader, and one for each key that the reader has passed over.
     pub(super) fn notes(&self) -> Vec<Note> {
         self.top().name_the_rest();
         self.ledger.take().notes

@@ -5,7 +5,7 @@ const HOST_KEYS: [&str; 6] = ["host", "server", "source", "addr", "--host", "-h"
 /// The ends of the names of variables that hold a bare host name.
 pub(super) const HOST_ENDS: [&str; 8] = ["HOSTNAME", "HOSTS", "HOST", "SERVER", "ADDRESS", "ADDR", "ENDPOINT", "SEEDS"];
 
-/// Those in a URL, before a port, or after a key such as `host=`. A bare word is none: `redis` may name a driver.
+/// The host names in URLs, before a port, or after a key such as `host=`. A bare `redis` may only name a driver.
 pub(super) fn in_text(text: &str) -> Vec<&str> {
     let is_break = |letter: char| letter.is_whitespace() || ",;=()[]\"'".contains(letter);
     let words = Vec::from_iter(text.split(is_break).filter(|word| !word.is_empty()));

@@ -146,7 +146,7 @@ impl Scope {
 #[derive(Clone, Default)]
 pub(super) struct Dotenv {
     values: BTreeMap<String, Text>,
-    /// Those of its example, if it is missing. They count only where the Compose file has no default.
+    /// The variables of the example of a missing `.env`. They count only where the Compose file has no default.
     examples: BTreeMap<String, Text>,
     /// The path of that example.
     example_file: Option<String>,

@@ -86,7 +86,7 @@ impl<'a> Merged<'a> {
         Some(last.node.clone())
     }
 
-    /// Of a list. An item replaces an equal one of an earlier place, and a mount replaces one with the same target.
+    /// The items of a list. Each replaces an equal one of an earlier place, and a mount one with the same target.
     pub(super) fn items(&self) -> Vec<Node<'a>> {
         let mut all = Vec::<Option<Layer<'a>>>::new();
         let mut positions = BTreeMap::<String, usize>::new();
@@ -103,12 +103,12 @@ impl<'a> Merged<'a> {
         all.into_iter().flatten().map(|layer| layer.node).collect()
     }
 
-    /// Of a mapping.
+    /// The entries of a mapping.
     pub(super) fn entries(&self) -> Vec<(String, Self)> {
         self.entries_extending(|_| Vec::new())
     }
 
-    /// Of a mapping. `bases` gives the places that come right before an entry.
+    /// The entries of a mapping. `bases` gives the places that come right before an entry.
     pub(super) fn entries_extending(&self, bases: impl Fn(&Node<'a>) -> Vec<Node<'a>>) -> Vec<(String, Self)> {
         let mut all = IndexMap::<String, Self>::new();
         for layer in &self.0 {
@@ -123,7 +123,7 @@ impl<'a> Merged<'a> {
         all.into_iter().filter(|(_, value)| value.exists()).collect()
     }
 
-    /// Of a list of names, or of a mapping whose values may be null: each name with its last place.
+    /// The names in a list, or in a mapping whose values may be null, each with its last place.
     pub(super) fn names(&self) -> Vec<(String, Node<'a>)> {
         let mut all = IndexMap::new();
         for node in self.nodes().flat_map(Node::children) {
@@ -133,7 +133,7 @@ impl<'a> Merged<'a> {
         all.into_iter().filter_map(|(name, node)| Some((name, node?))).collect()
     }
 
-    /// Of a mapping or a list of `NAME=value`: each name with its place, and with its value if it has one.
+    /// The names in a mapping or a list of `NAME=value`, each with its place, and with its value if it has one.
     pub(super) fn pairs(&self) -> Vec<(String, Node<'a>, Option<String>)> {
         let mut all = IndexMap::<String, Option<(Layer<'a>, Option<String>)>>::new();
         for Layer { node: parent, is_inherited } in &self.0 {

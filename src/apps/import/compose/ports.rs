@@ -11,7 +11,7 @@ use super::interpolation::Dotenv;
 use super::probe;
 use super::service::Service;
 
-/// Of several ports, one of these is that for requests.
+/// The usual ports for requests, which are preferred if a service has several.
 pub(super) const USUAL: [u16; 6] = [80, 8080, 3000, 8000, 5000, 4000];
 /// Words in the names of variables, such as `SSH_LISTEN_PORT`, that give a port to another protocol.
 pub(super) const OTHER_PROTOCOLS: [&str; 9] = ["SSH", "SFTP", "FTP", "SMTP", "IMAP", "POP3", "DNS", "LDAP", "MQTT"];

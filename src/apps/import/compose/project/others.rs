@@ -152,15 +152,15 @@ pub(in crate::import) fn name_project(top: &Node<'_>, folder: &Folder<'_>, plan:
     }
     let list = |names: &BTreeSet<&str>| printable::line(&Vec::from_iter(names.iter().copied()).join(", "), 120);
     let from = String::from_iter(sources.iter().map(|source| format!(" --from {}", source.file)));
-    let cure = format!("delete shpyrd.yaml and pass{from}");
+    let remedy = format!("delete shpyrd.yaml and pass{from}");
     if !lacking.is_empty() {
         let lacking = list(&lacking);
         let advice = format!(
             "this file wins over the Compose project, and has no add-on for its {lacking}; if the app needs that, add \
-             it to `bindings`, or {cure}"
+             it to `bindings`, or {remedy}"
         );
         plan.lose(top, &advice);
     } else if services.len() > 1 {
-        top.remark(&format!("this file wins over the Compose project with {}; for that, {cure}", list(&services)));
+        top.remark(&format!("this file wins over the Compose project with {}; for that, {remedy}", list(&services)));
     }
 }

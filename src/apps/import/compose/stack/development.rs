@@ -28,12 +28,12 @@ const TOOLS: [(&str, &str); 4] = [
 /// Servers that only the app talks to, beside the databases.
 const BACKING: &str = "rabbitmq kafka cp-kafka zookeeper cp-zookeeper redpanda nats activemq meilisearch typesense solr \
                        qdrant weaviate chroma pgbouncer kibana opensearch-dashboards ollama gotenberg";
-/// Those that collect metrics, logs and traces. They have no login.
+/// The servers that collect metrics, logs and traces. They have no login.
 const COLLECTORS: &str = "prometheus alertmanager pushgateway loki promtail tempo mimir alloy victoria-metrics cadvisor \
                           zipkin";
 /// Own code whose name ends with one of these words is run by a person or by CI.
 const BY_HAND: &str = "test tests e2e playwright cypress lint storybook shell console makemigrations";
-/// Those of debuggers, of live reloading, and of the servers of Angular and Vite.
+/// The ports of debuggers, of live reloading, and of the servers of Angular and Vite.
 const DEBUG_PORTS: [u16; 12] = [1234, 2345, 4200, 5005, 5173, 5678, 9003, 9229, 9230, 24678, 35729, 40000];
 /// The words that start a server for development.
 const SERVERS: &str = "run dev,yarn dev,pnpm dev,bun dev,start:dev,start:debug,start:watch,next dev,nuxt dev,astro dev,\

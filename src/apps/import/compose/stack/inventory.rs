@@ -204,7 +204,7 @@ impl<'s, 'a> Inventory<'_, 's, 'a> {
         }
     }
 
-    /// Those of `environment` and of each `env_file`. One is carried over only if the process has it.
+    /// Lists the variables of `environment` and of each `env_file`. Each is carried over only if the process has it.
     fn variables(&mut self, service: &Service<'a>, member: Option<&Member<'s, 'a>>) {
         let written = service.keys.get("environment").pairs().into_iter();
         let mut places = BTreeMap::from_iter(written.map(|(name, from, _)| (name, from)));

@@ -51,7 +51,7 @@ pub(super) struct Variables {
     examples: BTreeMap<String, Text>,
     /// The templates of the values that are not copied, by the config var that stands for each.
     hidden: BTreeMap<String, String>,
-    /// Those of them that are from a real env file, and not from an example.
+    /// The config vars in `hidden` whose values are from a real env file, and not from an example.
     real: BTreeSet<String>,
     /// The variables that have no value until the user sets them.
     unset: BTreeSet<String>,

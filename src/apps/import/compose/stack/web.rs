@@ -10,7 +10,7 @@ use super::{File, databases, has_command, names};
 /// Words in the names of services that show pages.
 const FRONT_ENDS: [&str; 9] = ["frontend", "front", "client", "ui", "web", "webapp", "www", "site", "spa"];
 
-/// Those of services that stand beside the pages for visitors.
+/// The words in the names of secondary services, which do not serve the main pages.
 const SIDES: [&str; 7] = ["admin", "backoffice", "cms", "docs", "flower", "monitor", "storybook"];
 
 fn is_called(service: &Service<'_>, words: &[&str]) -> bool {

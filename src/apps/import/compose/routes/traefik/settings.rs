@@ -44,7 +44,7 @@ pub(super) struct EntryPoint {
     /// None for the usual one of HTTP or HTTPS.
     pub(super) port: Option<u16>,
     pub(super) has_tls: bool,
-    /// Those that come before the middlewares of each router.
+    /// The middlewares that run before each router's own.
     pub(super) middlewares: String,
 }
 

@@ -67,6 +67,24 @@ async fn an_archive_is_built_cold_and_warm_and_no_change_is_missed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_inline_dockerfile_is_built_as_it_is_written() {
+    let world = World::start().await;
+    let files = [
+        ("Dockerfile", "not a Dockerfile"),
+        (".dockerignore", "site/ignored"),
+        ("site/ignored", ""),
+        ("site/.env", "A=1"),
+        ("site/page", ""),
+    ];
+    let steps = "COPY --chown=7 --exclude=**/.env* site /site\nRUN echo '$(HOME) $$' > /words\nUSER 7\n";
+    let settings = json!({"dockerfileInline": format!("{SHELL}{steps}")});
+    let built = world.build(world.archive(&files), settings).await.succeeded();
+    assert_eq!(built.report.strategy, Some(Strategy::Dockerfile));
+    let command = "test -w /site && test ! -e /site/.env && echo /site/* && cat /words";
+    assert_eq!(world.run_in(&built, command).await, "/site/page\n$(HOME) $$\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failing_step_is_told_with_its_line_and_without_the_secret_that_it_printed() {
     let world = World::start().await;
     world.write("secrets/NPM_TOKEN", "canary-npm-token");

@@ -163,6 +163,9 @@ pub struct BuildSettings {
     /// The Dockerfile, or the frontend's plan file. Default: `Dockerfile`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dockerfile: Option<String>,
+    /// The text of a Dockerfile, up to 32 KiB, which is built instead of a file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dockerfile_inline: Option<String>,
     /// The stage to build.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
@@ -182,6 +185,11 @@ pub struct BuildSettings {
     /// Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub root: Option<bool>,
+}
+
+impl BuildSettings {
+    /// The limit of `dockerfileInline`, in bytes.
+    pub const LONGEST_DOCKERFILE: usize = 32 << 10;
 }
 
 /// What is not set is detected.

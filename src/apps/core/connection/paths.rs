@@ -47,7 +47,12 @@ fn built_folders(app: &App) -> Vec<String> {
     };
     let builds = ProcessBuilds::of(&app.spec);
     let of_processes = builds.images.iter().map(|image| join(&home, image.context()));
-    of_processes.chain([join("", &context)]).map(Option::unwrap_or_default).collect()
+    // A Dockerfile may lie outside of its context.
+    let dockerfiles = builds.images.iter().filter_map(|image| {
+        let context = join(&home, image.context())?;
+        Some(join(&context, image.build.settings.dockerfile.as_deref()?))
+    });
+    of_processes.chain(dockerfiles).chain([join("", &context)]).map(Option::unwrap_or_default).collect()
 }
 
 fn parts(path: &str) -> Vec<&str> {
@@ -108,7 +113,7 @@ mod tests {
         let concerns = |context: &str, path: &str| {
             let (connection, source) =
                 (json!({"forge": "gitea", "url": url}), json!({"git": {"url": url}, "subPath": "deploy"}));
-            let processes = json!({"api": {"build": {"context": context}}});
+            let processes = json!({"api": {"build": {"context": context, "dockerfile": "../docker/api"}}});
             let spec = json!({"connection": connection, "source": source, "processes": processes});
             touches(&bko_base::json::from_value(&json!({"metadata": {}, "spec": spec})).unwrap(), &[path.into()])
         };
@@ -117,6 +122,7 @@ mod tests {
             [true, true, false]
         );
         assert!(concerns("..", "blog/a.md"));
+        assert!(concerns("../api", "docker/api"));
     }
 
     #[test]

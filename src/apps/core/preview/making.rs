@@ -122,11 +122,13 @@ impl Preview {
         confine(&mut settings, self.limits.access);
         // These values need not be in the repository. The commit's own file brings back those that are.
         if self.from_fork {
-            (settings.env, settings.build.env) = Default::default();
+            (settings.env, settings.build.env, settings.build.dockerfile_inline) = Default::default();
             settings.config.values_mut().for_each(|variable| variable.from = None);
             for process in settings.processes.values_mut() {
                 (process.env, process.files) = Default::default();
-                process.build.iter_mut().for_each(|build| build.settings.env.clear());
+                if let Some(build) = &mut process.build {
+                    (build.settings.env, build.settings.dockerfile_inline) = Default::default();
+                }
             }
         }
         settings_file::apply(&settings, &mut app);

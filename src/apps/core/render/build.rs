@@ -159,6 +159,14 @@ mod tests {
     use crate::api::BuildSpec;
 
     #[test]
+    fn the_kubelet_expands_nothing_in_an_inline_dockerfile() {
+        let mut build = Build { metadata: ObjectMeta::default(), spec: BuildSpec::default(), status: None };
+        build.spec.settings.dockerfile_inline = Some("RUN echo $(HOME) $$".into());
+        let job = json!(build_job(&build, "id", &Config::default())).to_string();
+        assert!(job.contains("RUN echo $$(HOME) $$$$"), "{job}");
+    }
+
+    #[test]
     fn the_pod_goes_only_to_nodes_that_can_run_our_image() {
         let build = Build { metadata: ObjectMeta::default(), spec: BuildSpec::default(), status: None };
         for (ours, want) in [(&["arm64"][..], json!("arm64")), (&["amd64", "arm64"], json!(null)), (&[], json!(null))] {

@@ -37,9 +37,11 @@ fn check_settings(build: &BuildSettings) -> Result<(), String> {
     if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
         return Err("build.dockerfile: expected a file inside the source, without .. and without a leading /".into());
     }
+    check_inline(build).map_err(|fault| format!("build.dockerfileInline: {fault}"))?;
     build.r#static.iter().try_for_each(crate::static_site::check)?;
     // They reach the build's Job in one variable, with the rest of its order.
-    if json::to_value(&build.env).to_string().len() > LONGEST_VARIABLE - (8 << 10) {
+    let inline = build.dockerfile_inline.as_ref().map_or(0, |text| json::to_value(text).to_string().len());
+    if json::to_value(&build.env).to_string().len() + inline > LONGEST_VARIABLE - (8 << 10) {
         return Err("build.env: expected at most 120 KiB in all; put long values into files of the source".into());
     }
     if build.env.iter().any(|one| one.value.contains('\0')) {
@@ -57,6 +59,21 @@ fn check_settings(build: &BuildSettings) -> Result<(), String> {
         return Err("build.builder: a frontend must be pinned by digest, as NAME@sha256:…".into());
     }
     Ok(())
+}
+
+fn check_inline(build: &BuildSettings) -> Result<(), &'static str> {
+    let Some(text) = &build.dockerfile_inline else { return Ok(()) };
+    let is_text = !text.contains(|letter: char| letter.is_control() && !letter.is_ascii_whitespace());
+    if !is_text || text.trim().is_empty() || text.len() > BuildSettings::LONGEST_DOCKERFILE {
+        return Err("expected the text of a Dockerfile, up to 32 KiB and without control characters");
+    }
+    if build.dockerfile.is_some() || build.r#static.is_some() {
+        return Err("the build also has dockerfile or static; keep only one of them");
+    }
+    match build.strategy.unwrap_or_default() {
+        Strategy::Auto | Strategy::Dockerfile => Ok(()),
+        _ => Err("this needs the strategy auto or dockerfile"),
+    }
 }
 
 pub(super) fn check_process(name: &str, process: &Process) -> Result<(), Problem> {
@@ -77,7 +94,9 @@ pub(super) fn check_process(name: &str, process: &Process) -> Result<(), Problem
              characters"
         ));
     }
-    check(&format!("processes.{name}."), &build.settings)
+    // Like the context, the Dockerfile may lie in a parent folder. The build refuses a path that leaves the source.
+    let dockerfile = build.settings.dockerfile.as_ref().map(|path| path.trim_start_matches("../").to_owned());
+    check(&format!("processes.{name}."), &BuildSettings { dockerfile, ..build.settings.clone() })
 }
 
 #[cfg(test)]
@@ -102,6 +121,14 @@ mod tests {
     }
 
     #[test]
+    fn a_dockerfile_may_be_a_text_or_lie_outside_the_context() {
+        let inline = |length: usize| checked(&format!("{{build: {{dockerfileInline: {}}}}}", "a".repeat(length)));
+        assert_eq!(inline(32 << 10), Ok(()));
+        assert!(inline((32 << 10) + 1).unwrap_err().contains("up to 32 KiB"));
+        assert_eq!(checked("{build: {context: api, dockerfile: ../docker/api}}"), Ok(()));
+    }
+
+    #[test]
     fn an_app_has_a_limit_of_images() {
         let of = |count: usize| {
             let others = String::from_iter((1..count).map(|at| format!("\n  p{at}: {{build: p{at}}}")));
@@ -118,7 +145,11 @@ mod tests {
             ("{build: {arch: [arm64]}}", "processes.api.build: arch and timeout"),
             ("{build: /srv}", "processes.api.build.context: expected"),
             ("{build: 'https://example.org/a.git'}", "processes.api.build.context: expected"),
-            ("{build: {dockerfile: ../Dockerfile}}", "processes.api.build.dockerfile: expected"),
+            ("{build: {dockerfile: /Dockerfile}}", "processes.api.build.dockerfile: expected"),
+            ("{build: {dockerfile: ../a/../../Dockerfile}}", "processes.api.build.dockerfile: expected"),
+            ("{build: {dockerfileInline: ' '}}", "processes.api.build.dockerfileInline: expected"),
+            ("{build: {dockerfileInline: FROM a, dockerfile: a}}", "keep only one of them"),
+            ("{build: {dockerfileInline: FROM a, strategy: static}}", "needs the strategy auto or dockerfile"),
             ("{build: {env: {a.b: c}}}", "processes.api.build.env: a.b contains a dot"),
             ("{build: {env: [A=b]}}", "processes.api.build.env: expected lines"),
             ("{build: {contxt: a}}", "processes.api.build.contxt: unknown key; did you mean"),

@@ -16,6 +16,7 @@ const PLAN: &str = "railpack-plan.json";
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
     Dockerfile(PathBuf),
+    Inline(String),
     Frontend { image: String, file: PathBuf },
     Buildpacks { builder: String },
     Static(Site),
@@ -24,7 +25,7 @@ pub(crate) enum Choice {
 impl Choice {
     pub(crate) fn strategy(&self) -> Strategy {
         match self {
-            Self::Dockerfile(_) => Strategy::Dockerfile,
+            Self::Dockerfile(_) | Self::Inline(_) => Strategy::Dockerfile,
             Self::Frontend { .. } => Strategy::Frontend,
             Self::Buildpacks { .. } => Strategy::Buildpacks,
             Self::Static(_) => Strategy::Static,
@@ -34,6 +35,9 @@ impl Choice {
 
 pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure> {
     let settings = &order.settings;
+    if let Some(text) = &settings.dockerfile_inline {
+        return Ok(Choice::Inline(text.clone()));
+    }
     let named = settings.dockerfile.as_deref();
     let has = |name| tree.file(&tree.own(name)).map(|file| file.is_some());
     let file = |default| {
@@ -133,6 +137,7 @@ mod tests {
             (&["index.html", "contact.php"], json!({}), Some("b"), Ok(Strategy::Buildpacks)),
             (&["Dockerfile", "Procfile"], json!({"static": {}}), Some("b"), Ok(Strategy::Static)),
             (&[], json!({"strategy": "static", "static": {"folder": ".."}}), None, Err("InvalidSpec")),
+            (&["index.html"], json!({"dockerfileInline": "FROM a"}), None, Ok(Strategy::Dockerfile)),
             (&[], json!({"builder": "b"}), None, Ok(Strategy::Buildpacks)),
             (&["Dockerfile"], json!({"dockerfile": "Typo"}), Some("b"), Err("NothingToBuild")),
             (&[], json!({"strategy": "dockerfile"}), Some("b"), Err("NothingToBuild")),

@@ -49,18 +49,23 @@ impl Inputs {
     fn of(key: String, order: &Order, choice: &Choice, tree: &Tree) -> Result<Self, BuildFailure> {
         let (mut files, mut ignored) = (Vec::new(), None);
         // Only a Dockerfile that asks for the commit gets a new image for each.
-        let commit = match choice {
+        let text = match choice {
             Choice::Dockerfile(file) | Choice::Frontend { file, .. } => {
                 files.push(file.clone());
-                let text = start_of(file)?;
-                let mut words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-                order.revision.as_ref().filter(|_| words.any(|word| COMMIT.contains(&word)))
+                start_of(file)?
             }
-            _ => None,
+            Choice::Inline(text) => text.clone(),
+            _ => String::new(),
         };
+        let mut words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+        let commit = order.revision.as_ref().filter(|_| words.any(|word| COMMIT.contains(&word)));
         let generator = match choice {
             Choice::Dockerfile(file) => {
                 ignored = rules(tree, file);
+                String::new()
+            }
+            Choice::Inline(_) => {
+                ignored = tree.text(".dockerignore").ok().flatten().and_then(|text| Rules::parse(&text));
                 String::new()
             }
             _ => {
@@ -178,7 +183,7 @@ mod tests {
 
         fn hash(&self, order: &Order) -> String {
             let tree = Tree::open(self.0.path(), "api").unwrap();
-            let choice = Choice::Dockerfile(tree.file("Dockerfile").unwrap().unwrap());
+            let choice = crate::choose::choose(order, &tree).unwrap();
             Inputs::of("key".into(), order, &choice, &tree).unwrap().hash().unwrap()
         }
     }
@@ -221,6 +226,21 @@ mod tests {
         assert_ne!(source.hash(&commit), source.hash(&order));
         order.settings.target = Some("prod".into());
         assert_ne!(source.hash(&order), source.hash(&Order::default()));
+    }
+
+    #[test]
+    fn an_inline_dockerfile_counts_with_the_ignore_file_of_its_context() {
+        let source = Source::new();
+        let hash = |text: &str, commit: &str| {
+            let mut order = Order { revision: Some(commit.into()), ..Order::default() };
+            order.settings.dockerfile_inline = Some(text.into());
+            source.hash(&order)
+        };
+        let before = hash("FROM a", "1");
+        source.write("api/README.md", "2");
+        assert_eq!(hash("FROM a", "2"), before);
+        assert_ne!(hash("FROM b", "1"), before);
+        assert_ne!(hash("ARG REVISION", "1"), hash("ARG REVISION", "2"));
     }
 
     #[test]

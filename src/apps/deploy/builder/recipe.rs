@@ -68,14 +68,17 @@ impl Recipe {
                 secrets.iter().cloned().chain(variables).chain(stage).chain(no_cache.map(OsString::from)).chain(last),
             )
         };
-        let words = match &self.choice {
-            Choice::Dockerfile(file) => {
-                if self.uses_procfile {
-                    let declares = start_of(file)?.contains(image::PROCESSES);
-                    report.procfile = if declares { unused_procfile(farm, tree) } else { procfile(farm, tree)? };
-                }
-                own(file)
+        let uses_procfile = self.uses_procfile;
+        let of_dockerfile = |farm: &Farm<'_>, file: &Path, report: &mut Report| -> Result<_, BuildFailure> {
+            if uses_procfile {
+                let declares = start_of(file)?.contains(image::PROCESSES);
+                report.procfile = if declares { unused_procfile(farm, tree) } else { procfile(farm, tree)? };
             }
+            Ok(own(file))
+        };
+        let words = match &self.choice {
+            Choice::Dockerfile(file) => of_dockerfile(farm, file, report)?,
+            Choice::Inline(text) => of_dockerfile(farm, &farm.write("inline/Dockerfile", text)?, report)?,
             Choice::Frontend { image, file } => {
                 if self.uses_procfile {
                     report.procfile = procfile(farm, tree)?;

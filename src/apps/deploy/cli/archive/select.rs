@@ -31,6 +31,8 @@ struct Context {
     folder: PathBuf,
     rules: Option<Rules>,
     dockerfile: Option<PathBuf>,
+    /// Whether the settings have the text of the Dockerfile.
+    is_inline: bool,
     /// These are read whatever the rules say.
     always: Vec<PathBuf>,
 }
@@ -45,7 +47,9 @@ impl Context {
         builder: Option<&str>,
     ) -> Result<Self, Refusal> {
         let wanted = settings.dockerfile.as_ref().map_or_else(|| app.join("Dockerfile"), |name| folder.join(name));
-        let dockerfile = Some(wanted.clone()).filter(|path| takes_dockerfile(settings) && tree.is_file(path));
+        let is_inline = settings.dockerfile_inline.is_some();
+        let dockerfile =
+            Some(wanted.clone()).filter(|path| !is_inline && takes_dockerfile(settings) && tree.is_file(path));
         // That of the Dockerfile replaces that of the context.
         let own = dockerfile.iter().filter_map(|file| tree.resolve(file));
         let own = own.map(|(file, _)| PathBuf::from(format!("{}.dockerignore", file.display())));
@@ -54,7 +58,7 @@ impl Context {
         let always =
             [app.join("Procfile"), app.to_owned()].into_iter().chain(dockerfile.clone()).chain(ignore_file).collect();
         let folder = tree.resolve(folder).map_or_else(|| folder.to_owned(), |(path, _)| path);
-        let context = Self { folder, rules, dockerfile, always };
+        let context = Self { folder, rules, dockerfile, is_inline, always };
 
         let is_needed =
             |path: &Path| app.starts_with(path) || (path.starts_with(&context.folder) && !context.ignores(path));
@@ -75,7 +79,7 @@ impl Context {
 
     /// Without a Dockerfile, the build looks at files before any rule applies.
     fn needs(&self, path: &Path) -> bool {
-        path.starts_with(&self.folder) && (self.dockerfile.is_none() || !self.ignores(path))
+        path.starts_with(&self.folder) && ((self.dockerfile.is_none() && !self.is_inline) || !self.ignores(path))
     }
 }
 
@@ -169,6 +173,7 @@ fn can_be_built(
     let has_builder = settings.builder.as_deref().or(builder).is_none_or(|builder| !builder.is_empty());
     match strategy {
         Strategy::Frontend => Ok(()),
+        _ if settings.dockerfile_inline.is_some() => Ok(()),
         Strategy::Auto | Strategy::Dockerfile if tree.is_file(file) => Ok(()),
         Strategy::Auto | Strategy::Dockerfile if named.is_some() || strategy == Strategy::Dockerfile => {
             nothing(format!("the source has no file \"{name}\"; commit it, or set build.dockerfile to another file"))

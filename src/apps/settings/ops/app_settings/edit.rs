@@ -145,6 +145,7 @@ impl BuildChange {
             builder: text("build.builder", &self.builder)?,
             buildpacks: buildpacks.clone(),
             dockerfile: text("build.dockerfile", &self.dockerfile)?,
+            dockerfile_inline: old.dockerfile_inline.clone(),
             target: text("build.target", &self.target)?,
             r#static: old.r#static.clone(),
             secrets: names("build.secrets", &self.secrets)?,

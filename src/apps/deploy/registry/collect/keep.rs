@@ -181,6 +181,22 @@ mod tests {
     }
 
     #[test]
+    fn a_release_with_several_builds_keeps_each_image_and_no_other() {
+        let path = repository_path("p");
+        let built =
+            |digest: &str| serde_json::json!({"pinned": {"image": {"reference": format!("r/{path}@sha256:{digest}")}}});
+        let (mut named, mut release) = (naming(&["p"], &[]), bko_apps_core::api::Release::default());
+        let processes = serde_json::json!({"api": {"build": {"context": "api"}}, "web": {"build": {"context": "web"}}});
+        let resolved = serde_json::json!({"api": built("a"), "web": built("b")});
+        release.spec.processes = bko_base::json::from_value(&processes).unwrap();
+        release.spec.resolved = bko_base::json::from_value(&resolved).unwrap();
+        named.release(&release);
+        let images = holding(path.clone(), &["a", "b", "old"], 900);
+        let unkept = Unkept { path: &path, revisions: vec!["old"], tags: vec!["told"], whole: false };
+        assert_eq!(unkept_images(&named, &images, ago(0)), [unkept]);
+    }
+
+    #[test]
     fn a_project_that_builds_and_the_farm_lose_nothing() {
         let mut named = naming(&["p"], &[]);
         named.building = set(&["p"]);

@@ -43,6 +43,7 @@ pub(super) fn read(project: &Project, folder: &Folder<'_>, plan: &mut Plan) -> R
         profiles::choose(&all, &top.get("services"), &mut dotenv)?;
     }
     routes::assign(&mut all, &files, folder, &dotenv);
+    stack::copy_into_images(&mut all, folder, &dotenv);
     stack::mark_development(&mut all, top, folder, &dotenv);
     if all.is_empty() {
         return Err("the file has no `services`".into());

@@ -36,9 +36,21 @@ fn entry(lines: &mut Vec<String>, indent: &str, key: &str, value: &Value, commen
             lines.push(start);
             lines.extend(items.iter().map(|item| format!("{deeper}- {}", flow(item))));
         }
+        Value::String(text) if key == "dockerfileInline" && fits_block(text) => {
+            lines.push(format!("{start} |"));
+            lines.extend(
+                text.lines().map(|line| if line.is_empty() { String::new() } else { format!("{deeper}{line}") }),
+            );
+        }
         Value::String(text) => lines.push(format!("{start} {}", word(text, false))),
         other => lines.push(format!("{start} {}", flow(other))),
     }
+}
+
+/// Whether a literal block of YAML holds exactly this text.
+fn fits_block(text: &str) -> bool {
+    text.strip_suffix('\n').is_some_and(|rest| !rest.is_empty() && rest.trim() == rest)
+        && text.bytes().all(|byte| (b' '..=b'~').contains(&byte) || b"\n\t".contains(&byte))
 }
 
 fn flow(value: &Value) -> String {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_apps_core::api::BuildSettings;
 use bko_apps_core::ports::may_be_http;
 
 use super::super::{Folder, words};
@@ -18,12 +19,20 @@ const MANIFESTS: &str = ".json .lock .txt .toml .yaml .yml .mod .sum .sh .conf .
                          Gemfile Pipfile Caddyfile package composer. go. entrypoint start";
 const SETUP_FOLDERS: [&str; 7] = ["requirements", "docker", ".docker", "compose", "scripts", "patches", "prisma"];
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Build {
     /// The folder that is built, from the current folder. It may begin with `..`.
     pub(super) context: String,
-    /// From the context.
+    /// From the context. It may begin with `..`, and is empty if the build only adds folders to a pulled image.
     pub(super) dockerfile: String,
+    /// The content of the Dockerfile.
+    pub(super) text: String,
+    /// Whether no file has that content, so that `shpyrd.yaml` must.
+    pub(super) is_inline: bool,
+    /// The mounted folders that the importer has added steps for: each from the current folder, and in the image.
+    pub(super) mounted: Vec<(String, String)>,
+    /// The values of its build arguments.
+    values: BTreeMap<String, String>,
     pub(super) target: Option<String>,
     /// Why the platform cannot build it.
     pub(super) obstacle: Option<&'static str>,
@@ -67,6 +76,13 @@ pub(super) fn inside<'p>(folder: &str, path: &'p str) -> Option<&'p str> {
     (rest.split('/').next() != Some("..")).then_some(rest)
 }
 
+/// The text for `build.dockerfileInline`, if that can hold it.
+fn as_inline(text: &str) -> Option<String> {
+    let text = text.trim().replace("\r\n", "\n") + "\n";
+    let is_text = !text.contains(|letter: char| letter.is_control() && !letter.is_ascii_whitespace());
+    (is_text && (2..=BuildSettings::LONGEST_DOCKERFILE).contains(&text.len())).then_some(text)
+}
+
 fn is_for_development(name: &str) -> bool {
     name.to_ascii_lowercase().split(['.', '-', '_']).any(|word| DEVELOPMENT.contains(&word))
 }
@@ -100,38 +116,73 @@ impl Build {
                 *context = normalized(&format!("{path}/.."));
             }
         }
-        let dockerfile = context.as_deref().zip(path.as_deref()).and_then(|(context, path)| inside(context, path));
-        let obstacle = match (&context, dockerfile) {
+        let dockerfile = context.as_deref().zip(path.as_deref()).and_then(|(context, path)| {
+            inside(context, path).map(str::to_owned).or_else(|| folder.is_file(path).then(|| normalized(&file)))
+        });
+        let inline = keys.get("dockerfile_inline").last().and_then(|from| from.text()).map(|it| dotenv.expand(&it));
+        let inline = inline.map(|it| it.plain().filter(|_| !it.has_secret).and_then(|text| as_inline(&text)));
+        let obstacle = match (&context, &dockerfile) {
             (None, _) => Some("its context is no folder of this repository; name its image in `image` instead"),
-            (_, None) => Some("its Dockerfile is outside the folder that is built; move it into that folder"),
-            _ if keys.get("dockerfile_inline").exists() => Some("write its `dockerfile_inline` into a Dockerfile"),
+            (_, None) => Some("its Dockerfile is no file of this repository; move it into the folder that is built"),
+            _ if inline == Some(None) => Some(
+                "its `dockerfile_inline` uses a secret or an unset variable, or exceeds 32 KiB; write it into a \
+                 Dockerfile",
+            ),
             _ => None,
         };
         let mut build = Self {
-            dockerfile: dockerfile.unwrap_or(&file).to_owned(),
+            dockerfile: dockerfile.unwrap_or(file),
+            is_inline: inline.is_some(),
+            text: inline.flatten().unwrap_or_default(),
             context: context.unwrap_or(written),
             target: text(keys.get("target")).filter(|target| !target.contains('$')),
             obstacle,
-            stage: None,
-            replaces: None,
-            arguments: BTreeMap::new(),
-            ignored: Vec::new(),
+            ..Self::default()
         };
         if obstacle.is_none() {
             let arguments = keys.get("args").pairs().into_iter();
             let arguments = arguments.filter_map(|(name, _, value)| Some((name, dotenv.expand(&value?).plain()?)));
-            build.read(folder, &arguments.collect());
+            build.values = arguments.collect();
+            build.read(folder);
         }
         build
     }
 
     /// That of the Dockerfile in a folder, if it has one.
     pub(super) fn of_folder(context: String, folder: &Folder<'_>) -> Option<Self> {
-        let (dockerfile, arguments, ignored) = ("Dockerfile".to_owned(), BTreeMap::new(), Vec::new());
-        let mut build =
-            Self { context, dockerfile, target: None, obstacle: None, stage: None, replaces: None, arguments, ignored };
+        let mut build = Self { context, dockerfile: "Dockerfile".into(), ..Self::default() };
         folder.mounted_text(&build.path(&build.dockerfile))?;
-        build.read(folder, &BTreeMap::new());
+        build.read(folder);
+        Some(build)
+    }
+
+    /// One that only names a pulled image.
+    pub(super) fn of_image(image: &str, context: &str) -> Self {
+        Self { context: context.to_owned(), text: format!("FROM {image}"), is_inline: true, ..Self::default() }
+    }
+
+    pub(super) fn is_of_image(&self) -> bool {
+        self.dockerfile.is_empty()
+    }
+
+    /// The same with more steps at its end, in its own context or in a folder that has that. None if the Dockerfile
+    /// cannot be rewritten for that folder, or becomes too long.
+    pub(super) fn extended(self, context: String, steps: &str, folder: &Folder<'_>) -> Option<Self> {
+        let way = inside(&context, &self.context)?;
+        let text = if way.is_empty() { self.text.clone() } else { dockerfile::with_sources_in(&self.text, way)? };
+        // An older frontend lacks `COPY --exclude`.
+        let is_syntax =
+            |line: &str| line.starts_with('#') && line.contains("syntax") && line.contains("docker/dockerfile");
+        let text = Vec::from_iter(text.lines().filter(|line| !is_syntax(line))).join("\n");
+        let stage = self.target.as_ref().map(|target| format!("FROM {target}\n")).unwrap_or_default();
+        let text = as_inline(&format!("{}\n{stage}{steps}", text.trim_end()))?;
+        let dockerfile = match way {
+            _ if self.is_of_image() => String::new(),
+            way => normalized(&format!("{way}/{}", self.dockerfile)),
+        };
+        let stage = dockerfile::stages(&text, &self.values).pop();
+        let mut build = Self { context, dockerfile, text, stage, is_inline: true, target: None, ..self };
+        build.read_ignored(folder);
         Some(build)
     }
 
@@ -140,7 +191,7 @@ impl Build {
         normalized(&format!("{}/{name}", self.context))
     }
 
-    fn read(&mut self, folder: &Folder<'_>, arguments: &BTreeMap<String, String>) {
+    fn read(&mut self, folder: &Folder<'_>) {
         let (parent, name) = self.dockerfile.split_at(self.dockerfile.rfind('/').map_or(0, |end| end + 1));
         let others = ["Dockerfile.prod", "Dockerfile.production", "prod.Dockerfile", "Dockerfile"];
         let mut siblings = others.into_iter().filter(|_| is_for_development(name)).map(|it| format!("{parent}{it}"));
@@ -148,9 +199,11 @@ impl Build {
             self.replaces = Some(std::mem::replace(&mut self.dockerfile, sibling));
             self.target = None;
         }
-        let text = folder.text(&self.path(&self.dockerfile)).unwrap_or_default();
-        self.arguments = dockerfile::arguments(&text);
-        let stages = dockerfile::stages(&text, arguments);
+        if !self.is_inline {
+            self.text = folder.text(&self.path(&self.dockerfile)).unwrap_or_default();
+        }
+        self.arguments = dockerfile::arguments(&self.text);
+        let stages = dockerfile::stages(&self.text, &self.values);
         let named = |name: &String| stages.iter().find(|stage| stage.name.eq_ignore_ascii_case(name));
         let mut stage = self.target.as_ref().map_or(stages.last(), named);
         if let Some(old) = stage.filter(|stage| is_for_development(&stage.name))
@@ -160,6 +213,10 @@ impl Build {
             (self.target, stage) = (Some(new.name.clone()), Some(new));
         }
         self.stage = stage.cloned();
+        self.read_ignored(folder);
+    }
+
+    fn read_ignored(&mut self, folder: &Folder<'_>) {
         let ignored = folder.mounted_text(&self.path(".dockerignore")).unwrap_or_default();
         let patterns = ignored.lines().map(|line| line.trim().trim_start_matches("**/").trim_start_matches("./"));
         self.ignored = patterns.map(|line| line.trim_end_matches("/*").trim_matches('/').to_owned()).collect();

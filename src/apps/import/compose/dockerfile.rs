@@ -201,9 +201,48 @@ pub(super) fn stages(text: &str, arguments: &BTreeMap<String, String>) -> Vec<St
     done
 }
 
+/// The same Dockerfile for a larger context, in which its own is `folder`. None if a step reads the context in a form
+/// that this does not rewrite.
+pub(super) fn with_sources_in(text: &str, folder: &str) -> Option<String> {
+    let is_bind = |flag: &str| flag.starts_with("--mount=") && (flag.contains("bind") || !flag.contains("type="));
+    if text.contains("<<") || folder.contains(' ') || text.split_whitespace().any(is_bind) {
+        return None;
+    }
+    let (mut lines, mut is_continued) = (Vec::new(), false);
+    for line in text.lines() {
+        let mut parts = Vec::from_iter(line.split_whitespace().map(str::to_owned));
+        let is_copy = parts.first().is_some_and(|word| ["COPY", "ADD"].contains(&word.to_ascii_uppercase().as_str()));
+        if is_continued || !is_copy || line.contains("--from=") {
+            lines.push(line.to_owned());
+        } else if line.contains(['\\', '[', '"', '\'']) || line.contains("--parents") {
+            return None;
+        } else {
+            let (_, sources) = parts.split_last_mut()?;
+            for source in sources.iter_mut().skip(1).filter(|word| !word.starts_with("--") && !word.contains(':')) {
+                *source = plain(&format!("{folder}/{source}"));
+            }
+            lines.push(parts.join(" "));
+        }
+        if !line.trim().is_empty() && !line.trim_start().starts_with('#') {
+            is_continued = line.trim_end().ends_with('\\');
+        }
+    }
+    Some(lines.join("\n"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_sources_in_the_context_move_with_it() {
+        let kept = "RUN apk \\\n  add a b\nCOPY --from=a /b /c\nADD https://example.org/a /a";
+        let moved = with_sources_in(&format!("{kept}\ncopy --chown=a ./b . /c"), "php");
+        assert_eq!(moved, Some(format!("{kept}\ncopy --chown=a php/b php /c")));
+        for step in [r#"COPY ["a", "b"]"#, "RUN --mount=target=/a b"] {
+            assert_eq!(with_sources_in(step, "php"), None);
+        }
+    }
 
     #[test]
     fn a_stage_has_what_its_parents_and_its_arguments_give_it() {

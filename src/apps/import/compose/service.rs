@@ -132,6 +132,7 @@ impl<'a> Service<'a> {
                 vec![build.context.clone(), build.path(&build.dockerfile), build.target.clone().unwrap_or_default()];
             let arguments = written.get("args").pairs().into_iter().map(|(name, _, value)| format!("{name}={value:?}"));
             parts.extend(arguments.collect::<std::collections::BTreeSet<_>>());
+            parts.extend(build.is_inline.then(|| build.text.clone()));
             (Some(Origin::Build(parts)), build.stage.as_ref().map(|stage| stage.base.clone()))
         } else {
             let image = template(&keys.get("image"), dotenv);

@@ -47,6 +47,7 @@ use serde_json::json;
 
 pub(super) use self::development::mark as mark_development;
 use self::member::Member;
+pub(super) use self::mounts::copy_into_images;
 use self::variables::Variables;
 use super::interpolation::Dotenv;
 use super::merged::Merged;
@@ -173,6 +174,7 @@ fn write(
     own_code::write(members, given, plan);
     for member in members.iter() {
         mounts::write(member, members, file.folder, plan);
+        mounts::name_unready(member, file, plan);
         proxy::write_copies(member, members, file, plan);
         names::write(member, members, plan);
         process::write_order(member, members, file, plan);

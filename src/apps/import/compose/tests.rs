@@ -2,6 +2,7 @@
 
 mod databases;
 mod development;
+mod mounted_code;
 mod services;
 
 use serde_json::{Value, json};
@@ -143,7 +144,7 @@ fn a_context_above_the_current_folder_is_built() {
     let (file, _) = repository("web: {build: ../api}", &[("../api/Dockerfile", "FROM node\nEXPOSE 4000")]);
     assert_eq!(file["processes"]["web"], json!({"build": {"context": "../api"}, "port": 4000}));
     for build in
-        ["'https://example.org/a.git'", "{context: a, dockerfile: ../Dockerfile}", "{dockerfile_inline: FROM a}"]
+        ["'https://example.org/a.git'", "{context: a, dockerfile: ../Dockerfile}", "{dockerfile_inline: FROM $A}"]
     {
         let text = format!("services: {{web: {{image: a}}, other: {{build: {build}}}}}");
         let imported = with(&request(), &[("compose.yaml", &text)]).unwrap();

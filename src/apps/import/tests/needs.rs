@@ -161,7 +161,10 @@ fn a_large_folder_is_copied_from_the_image_that_has_it() {
     };
     let copied = with(COPIES.1);
     assert_eq!((copied.lost.as_str(), &copied.file["processes"]["migrate"]["after"]), ("", &json!(["web-files"])));
-    has(&with("FROM node\nCOPY src /src").lost, &["`COPY ./sql /sql` in a Dockerfile FROM its image"]);
+    let own = with("FROM node\nCOPY src /src");
+    let want = json!({"context": "sql", "dockerfileInline": "FROM a/dbmate\nCOPY --exclude=**/.git . /sql\n"});
+    assert_eq!(own.lost, "");
+    assert!(own.file["processes"].as_object().unwrap().values().any(|it| it["build"] == want), "{}", own.file);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::super::interpolation::Dotenv;
 use super::super::merged::Merged;
-use super::super::service::{Origin, Service};
+use super::super::service::Service;
 use super::super::{ports, volumes};
 use super::{Open, caddy, known, traefik};
 use crate::import::Folder;
@@ -239,9 +239,8 @@ impl<'s, 'a> Proxies<'s, 'a> {
 
     /// What its Dockerfile copies. A step that names `/etc` and has another effect on files may write anything there.
     fn copied(&self, service: &Service<'_>) -> Vec<(String, Content)> {
-        let Some(Origin::Build(parts)) = &service.origin else { return Vec::new() };
-        let [context, dockerfile, ..] = &parts[..] else { return Vec::new() };
-        let text = self.folder.exists(dockerfile).then(|| self.folder.text(dockerfile)).flatten().unwrap_or_default();
+        let Some(build) = &service.build else { return Vec::new() };
+        let (context, text) = (&build.context, &build.text);
         let mut all = Vec::new();
         for line in text.replace("\\\r\n", " ").replace("\\\n", " ").lines() {
             let words = Vec::from_iter(line.split([' ', '\t', '[', ']', ',', '"']).filter(|word| !word.is_empty()));
@@ -252,7 +251,7 @@ impl<'s, 'a> Proxies<'s, 'a> {
                         let path = format!("{context}/{source}");
                         let path = join("", &path).filter(|plain| !plain.is_empty()).unwrap_or(path);
                         let is_here = !line.contains("--from") && self.folder.exists(&path);
-                        let is_folder = target.ends_with('/') || FOLDERS.contains(target) || is_made(&text, target);
+                        let is_folder = target.ends_with('/') || FOLDERS.contains(target) || is_made(text, target);
                         let is_into = is_here && is_folder && self.folder.is_file(&path);
                         let name = source.rsplit('/').next().filter(|_| is_into).unwrap_or_default();
                         all.push((

@@ -8,8 +8,8 @@ use super::super::build::Build;
 use super::super::service::Service;
 use super::member::Member;
 use super::{File, addresses, arguments, databases, obstacles};
-use crate::import::Plan;
 use crate::import::secret::is_secret;
+use crate::import::{Node, Plan};
 
 /// The official images whose servers start as root, and then switch to their own user.
 const SWITCH_USER: [&str; 6] = ["nginx", "httpd", "caddy", "traefik", "wordpress", "drupal"];
@@ -32,7 +32,8 @@ pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
     let has_commands = built.iter().all(|one| one.process == WEB || one.command.is_some() || one.entrypoint.is_some());
     // Without a `web`, the app's image would bring its own.
     let has_web = members.iter().any(|one| one.process == WEB);
-    if is_one && has_web && (has_commands || has_free_names) && !build.context.starts_with("..") {
+    let is_above = build.context.starts_with("..") || (build.dockerfile.starts_with("..") && !build.is_inline);
+    if is_one && has_web && (has_commands || has_free_names) && !is_above {
         members.iter_mut().for_each(|member| member.has_app_image = member.service.is_built());
     }
 }
@@ -81,7 +82,12 @@ fn root_reason(member: &Member<'_, '_>, build: &Build, file: &File<'_, '_>) -> O
 pub(super) fn write<'a>(member: &Member<'_, 'a>, members: &[Member<'_, '_>], file: &File<'_, 'a>, plan: &mut Plan) {
     let service = member.service;
     let Some(build) = &service.build else { return };
-    let is_owner = |one: &&Service<'_>| one.origin == service.origin && one.keys.get("build").exists();
+    // A service that runs the image of another may have added its own mounted folders to that.
+    let is_base = |other: &Build| other.path(&other.dockerfile) == build.path(&build.dockerfile);
+    let is_owner = |one: &&Service<'_>| {
+        let is_extended = !build.mounted.is_empty() && !build.is_of_image() && one.build.as_ref().is_some_and(is_base);
+        (one.origin == service.origin || is_extended) && one.keys.get("build").exists()
+    };
     let owner = [service].into_iter().find(is_owner).or_else(|| file.all.iter().find(is_owner));
     let own = ["processes", member.process.as_str(), "build"];
     let place = if member.has_app_image { &own[2..] } else { &own[..] };
@@ -91,7 +97,11 @@ pub(super) fn write<'a>(member: &Member<'_, 'a>, members: &[Member<'_, '_>], fil
     } else if build.context != "." {
         plan.put(&from, &["subPath"], build.context.as_str());
     }
-    if build.dockerfile != "Dockerfile" {
+    if build.is_inline {
+        let image = service.keys.get("image").last().filter(|_| build.is_of_image());
+        image.iter().for_each(Node::take);
+        plan.put(image.as_ref().unwrap_or(&from), place, json!({"dockerfileInline": build.text}));
+    } else if build.dockerfile != "Dockerfile" {
         plan.put(&from, place, json!({"dockerfile": build.dockerfile}));
     }
     if let Some(target) = &build.target {
@@ -106,7 +116,9 @@ pub(super) fn write<'a>(member: &Member<'_, 'a>, members: &[Member<'_, '_>], fil
         plan.put(&service.node, &["processes", &member.process, "user"], "root");
         service.node.remark(&format!("runs as root, because {why}; that needs `bko-install app allow-root`"));
     }
-    name_the_rest(service);
+    if !build.is_of_image() {
+        name_the_rest(service);
+    }
 }
 
 fn write_arguments<'a>(

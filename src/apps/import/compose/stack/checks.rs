@@ -14,7 +14,7 @@ fn is_awaited(service: &Service<'_>, file: &File<'_, '_>) -> bool {
 }
 
 /// Whether its Dockerfile begins with an image without this program, and does not install it.
-fn lacks(service: &Service<'_>, tool: &str, file: &File<'_, '_>) -> bool {
+fn lacks(service: &Service<'_>, tool: &str) -> bool {
     let (Some(build), (program, tag)) = (&service.build, service.program()) else { return false };
     let is_small = match program {
         "node" | "python" | "ruby" | "bun" => tag.contains("slim") || (tag.contains("alpine") && tool == "curl"),
@@ -22,14 +22,14 @@ fn lacks(service: &Service<'_>, tool: &str, file: &File<'_, '_>) -> bool {
         "debian" | "ubuntu" => true,
         _ => false,
     };
-    is_small && !file.folder.has_text(&build.path(&build.dockerfile), tool)
+    is_small && !build.text.contains(tool)
 }
 
 fn fault(service: &Service<'_>, line: &str, file: &File<'_, '_>) -> Option<String> {
     let words = Vec::from_iter(line.split([' ', '"', '\'', ';']));
     let tools = Vec::from_iter(["curl", "wget"].into_iter().filter(|tool| words.contains(tool)));
     let [tool] = tools[..] else { return None };
-    if lacks(service, tool, file) {
+    if lacks(service, tool) {
         return Some(format!("its image seems to lack {tool}"));
     }
     service.program().0.starts_with("nginx").then_some(())?;

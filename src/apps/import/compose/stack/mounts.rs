@@ -2,6 +2,8 @@
 
 mod code;
 mod declared;
+mod dependencies;
+mod image;
 mod source;
 mod sqlite;
 mod uploads;
@@ -14,6 +16,9 @@ use serde_json::json;
 
 pub(super) use self::code::share_written;
 pub(super) use self::declared::add_declared;
+pub(super) use self::dependencies::name_unready;
+pub(in crate::import::compose) use self::image::copy_into_images;
+pub(super) use self::image::hides_env;
 pub(super) use self::source::is_socket;
 pub(super) use self::uploads::{add_uploads, serve_uploads};
 use super::super::service::Service;
@@ -251,6 +256,10 @@ pub(super) fn write(member: &Member<'_, '_>, members: &[Member<'_, '_>], folder:
         let mut mount = json!({"path": target});
         match kind {
             Kind::Copied { .. } => {}
+            Kind::Code(_) if member.service.build.as_ref().is_some_and(|build| code::is_added(build, target)) => {
+                plan.put(from, &["processes", &member.process], json!({}));
+                from.remark(code::ADDED);
+            }
             Kind::Code(_) => from.needless(code::IN_IMAGE),
             Kind::Temporary => plan.append(from, &["processes", &member.process, "temporaryFolders"], target.as_str()),
             Kind::Needless(why) => from.needless(why),

@@ -17,8 +17,7 @@ fn below(folder: &str, name: &str) -> String {
 /// Angular's settings for production, if they send browsers to their own machine.
 fn local_settings(service: &Service<'_>, file: &File<'_, '_>) -> Option<String> {
     let build = service.build.as_ref()?;
-    let (root, dockerfile) =
-        (build.package_folder(file.folder), file.folder.mounted_text(&build.path(&build.dockerfile))?);
+    let (root, dockerfile) = (build.package_folder(file.folder), &build.text);
     // A step such as `npm run build:docker` or `ng build --configuration=docker` chooses other settings.
     let steps = dockerfile.lines().filter(|line| line.starts_with("RUN")).filter_map(|line| line.split_once("build"));
     let chosen = steps.flat_map(|(_, rest)| rest.split(|letter: char| !letter.is_ascii_alphanumeric()));
@@ -102,7 +101,7 @@ fn builds_in_vain(member: &Member<'_, '_>, members: &[Member<'_, '_>], file: &Fi
     jobs::builds_assets(member.service, file.dotenv)
         && member.mounts.iter().any(|mount| matches!(mount.kind, Kind::Code(_)))
         && !member.mounts.iter().any(|mount| matches!(mount.kind, Kind::Volume { .. }))
-        && !members.iter().any(is_stage)
+        && (member.service.build.iter().any(|build| !build.mounted.is_empty()) || !members.iter().any(is_stage))
 }
 
 pub(super) fn name(members: &[Member<'_, '_>], hosts: &[Host<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {

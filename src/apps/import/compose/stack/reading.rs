@@ -67,7 +67,8 @@ impl<'s, 'a> Member<'s, 'a> {
                 text.lines().any(|line| [".env", ".env*"].contains(&line.trim().trim_start_matches(['/', '*'])))
             };
             let lists = [".gitignore", ".dockerignore"].map(|list| folder.path(&format!("{source}/{list}")));
-            let is_left_out = lists.into_iter().chain([Some(".gitignore".to_owned())]).any(is_ignored);
+            let is_left_out = mounts::hides_env(self.service, &mount.target)
+                || lists.into_iter().chain([Some(".gitignore".to_owned())]).any(is_ignored);
             if folder.exists(&path) && !(folder.is_file(&path) && is_left_out) {
                 continue;
             }

@@ -6,11 +6,13 @@ use super::super::super::volumes::{self, DATA, DEPENDENCIES};
 use super::super::File;
 use super::super::member::{Kind, Member, Mount};
 use super::source::{is_in, last_part};
-use super::{Written, is_path};
+use super::{Written, image, is_path};
 use crate::import::Folder;
 
 pub(super) const IN_IMAGE: &str =
     "this mounts source code for development, and the image has that code; what a process writes there is not kept";
+pub(super) const ADDED: &str = "`build.dockerfileInline` copies this folder into the image, so a deploy updates it, and \
+                                what a process writes there is not kept; make later changes to the image in that key";
 /// The usual names of folders with source code.
 const CODE: &str = "src app apps lib libs packages cmd internal pkg public pages components source";
 /// A folder with one of these files is a project.
@@ -32,8 +34,13 @@ fn is_shared_output(source: &str) -> bool {
     is_for_data(source) || last_part(source).starts_with("static")
 }
 
-fn is_project(path: &str, folder: &Folder<'_>) -> bool {
-    PROJECTS.split_whitespace().any(|name| folder.is_file(&format!("{path}/{name}")))
+pub(super) fn is_project(path: &str, folder: &Folder<'_>) -> bool {
+    PROJECTS.split_whitespace().any(|name| folder.is_file(format!("{path}/{name}").trim_start_matches("./")))
+}
+
+/// Whether the importer has added the step that copies a mounted folder to `target`.
+pub(super) fn is_added(build: &Build, target: &str) -> bool {
+    build.mounted.iter().any(|(_, place)| place == target)
 }
 
 /// Whether the image has at `target` what the folder or the file `source` of the Compose file has.
@@ -45,7 +52,14 @@ pub(super) fn is_in_image(build: &Build, folder: &Folder<'_>, source: &str, targ
 pub(super) fn kind(service: &Service<'_>, folder: &Folder<'_>, written: &Written) -> Option<Kind> {
     let (build, is_proxy) = (service.build.as_ref()?, service.is_proxy());
     let Written { source, target, .. } = written;
+    if is_path(source) && is_added(build, target) {
+        return Some(Kind::Code(source.clone()));
+    }
     let is_cache = target.contains("/go/pkg") || target.split('/').any(|part| has(CACHES, part));
+    // An image that only got folders from the importer has no more than the pulled one.
+    if build.is_of_image() && (image::is_web_server(service) || !image::is_runtime(service)) {
+        return None;
+    }
     if DEPENDENCIES.contains(&last_part(target)) || (!is_path(source) && is_cache) {
         return Some(Kind::Needless("this keeps dependencies for development, and the image has them"));
     }

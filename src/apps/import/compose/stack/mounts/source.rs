@@ -3,18 +3,19 @@
 use bko_apps_core::validate::LONGEST_VARIABLE;
 
 use super::super::super::service::Service;
+use super::super::super::volumes;
 use super::super::process::NODE;
 use super::super::variables::Variables;
 use super::super::{File, databases, secrets, template};
 use super::code::Served;
-use super::{Kind, Provided, Written, code, is_path};
+use super::{Kind, Provided, Written, code, image, is_path};
 use crate::import::{Folder, Node};
 
 pub(super) const NO_TEXT: &str =
     "this is not a text file of up to 256 KiB in this folder; add it to the process's `files`, or to an image";
-const LARGEST_FILE: usize = 256 << 10;
+pub(super) const LARGEST_FILE: usize = 256 << 10;
 /// The most files that one mounted folder may have.
-const MOST_FILES: usize = 50;
+pub(super) const MOST_FILES: usize = 50;
 /// The folders of the node's own system.
 const SYSTEM: [&str; 12] = [
     "/bin",
@@ -120,6 +121,19 @@ impl Sources<'_, '_> {
         names
     }
 
+    /// Whether a pulled image expects its code or its pages in this folder, and no other service may fill it.
+    fn is_for_code(&self, Written { source, target, .. }: &Written) -> bool {
+        let service = self.service;
+        let is_start = service.keys.get("working_dir").nodes().last().is_some_and(|it| it.peek() == target.as_str());
+        let is_code = image::is_runtime(service) && (is_start || target == "/var/www/html");
+        let is_pages = image::is_web_server(service) && ["dist", "build", "out"].contains(&last_part(source));
+        let is_writer = |other: &Service<'_>| {
+            other.name != service.name && volumes::sources(other, self.file.dotenv).contains(source)
+        };
+        let is_listed = self.folder.list.is_some() && !self.folder.is_standalone && source.starts_with('.');
+        is_listed && !service.is_built() && (is_code || (is_pages && !self.file.all.iter().any(is_writer)))
+    }
+
     /// A folder of a few text files is mounted as those files, and one that is written to becomes a volume.
     fn folder(&self, written: &Written) -> Vec<(String, Kind)> {
         let Written { source, target, is_read_only, .. } = written;
@@ -133,6 +147,9 @@ impl Sources<'_, '_> {
                 Some(Served::Code(kind)) => return vec![(target.clone(), kind)],
                 None => {}
             }
+        }
+        if names.is_empty() && !self.is_coolify && self.is_for_code(written) {
+            return lost("this folder has no files here; commit them, or build them in a Dockerfile");
         }
         let has_extension = |path: &str| {
             last_part(path).rsplit_once('.').is_some_and(|(stem, end)| !stem.is_empty() && !["", "d"].contains(&end))

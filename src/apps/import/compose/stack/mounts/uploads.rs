@@ -9,7 +9,7 @@ use crate::import::Folder;
 const FOLDERS: &str = "storage/app storage media mediafiles uploads upload public/uploads public/media public/system \
                        static/uploads wwwroot/uploads var/uploads";
 /// The ends of the names of files that show a folder of code.
-const CODE: &str = ".py .js .jsx .ts .tsx .go .rb .php .java .cs .rs .ex .vue .css";
+pub(super) const CODE: &str = ".py .js .jsx .ts .tsx .go .rb .php .java .cs .rs .ex .vue .css";
 
 /// The folders for uploads in a folder of code. A fresh clone has them, or ignores them.
 fn folders(path: &str, folder: &Folder<'_>) -> Vec<&'static str> {

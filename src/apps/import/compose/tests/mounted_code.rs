@@ -1,0 +1,90 @@
+//! Code that Compose only mounts, and Dockerfiles that are no file of their context.
+
+use serde_json::{Value, json};
+
+use crate::import::Request;
+use crate::import::folder::relative;
+use crate::import::tests::{has, request, with};
+
+const PACKAGE: (&str, &str) = ("app/package.json", r#"{"dependencies": {"express": "5"}}"#);
+
+/// The file, and what is lost.
+fn convert(services: &str, files: &[(&str, &str)]) -> (Value, String) {
+    let text = format!("services: {{{services}}}");
+    let list =
+        |folder: &str| Vec::from_iter(files.iter().filter_map(|(path, _)| Some(relative(folder, path)?.to_owned())));
+    let request = Request { list: Some(&list), ..request() };
+    let imported = with(&request, &[&[("compose.yaml", text.as_str())], files].concat()).unwrap();
+    (bko_base::document::parse_value(&imported.text).unwrap(), imported.summary.unwrap().unsupported.join("\n"))
+}
+
+fn node(keys: &str, files: &[(&str, &str)]) -> (Value, String) {
+    let mount = "working_dir: /app, volumes: ['./app:/app'], ports: ['80:3000']";
+    convert(&format!("web: {{image: 'node:22', {mount}, {keys}}}"), files)
+}
+
+#[test]
+fn an_inline_dockerfile_is_carried_without_the_escapes_of_compose() {
+    let (file, lost) = convert(r#"web: {build: {dockerfile_inline: "FROM a\nEXPOSE 4000\nRUN echo $$HOME"}}"#, &[]);
+    assert_eq!(file["build"], json!({"dockerfileInline": "FROM a\nEXPOSE 4000\nRUN echo $HOME\n"}));
+    assert_eq!((lost.as_str(), &file["processes"]["web"]["port"]), ("", &json!(4000)));
+}
+
+#[test]
+fn a_dockerfile_outside_its_context_is_built() {
+    let files = [("docker/api", "FROM node\nCOPY . /app")];
+    let (file, lost) = convert("web: {build: {context: api, dockerfile: ../docker/api}}", &files);
+    let want = json!({"context": "api", "dockerfile": "../docker/api"});
+    assert_eq!((lost.as_str(), &file["processes"]["web"]["build"]), ("", &want));
+}
+
+#[test]
+fn code_on_a_pulled_image_is_copied_for_the_user_that_writes_to_it() {
+    let command = "command: sh -c 'npm install && node .'";
+    let (file, lost) = node(command, &[PACKAGE]);
+    let want = "FROM node:22\nCOPY --chown=1000:1000 --exclude=**/.git . /app\nWORKDIR /app\n";
+    assert_eq!(
+        (lost.as_str(), &file["subPath"], &file["build"]["dockerfileInline"]),
+        ("", &json!("app"), &json!(want))
+    );
+    assert!(file["processes"]["web"]["image"].is_null() && file["processes"]["web"]["volumes"].is_null(), "{file}");
+    let (file, _) = node(&format!("{command}, user: node"), &[PACKAGE]);
+    has(file["build"]["dockerfileInline"].as_str().unwrap(), &["--chown=node ", "RUN chown node /app\nUSER node"]);
+}
+
+#[test]
+fn code_that_cannot_run_is_lost() {
+    has(&node("command: yarn start", &[PACKAGE]).1, &["nothing installs the dependencies of its package.json"]);
+    has(&node("restart: always", &[PACKAGE]).1, &["nothing starts this code"]);
+    has(&node("command: node .", &[]).1, &["has no files here"]);
+    let nginx = "web: {image: nginx, ports: ['80:80'], volumes: ['./dist:/usr/share/nginx/html']}";
+    has(&convert(nginx, &[]).1, &["has no files here"]);
+    let (file, lost) = convert(nginx, &[("dist/logo.png", "\0"), (".gitignore", "dist/")]);
+    assert!(!lost.is_empty() && file["build"].is_null(), "{file}");
+}
+
+#[test]
+fn a_served_folder_lacks_secrets() {
+    let nginx = "web: {image: nginx, ports: ['80:80'], volumes: ['.:/usr/share/nginx/html:ro']}";
+    let (file, lost) = convert(nginx, &[("index.html", ""), ("logo.png", "\0")]);
+    assert_eq!(lost, "");
+    has(file["build"]["dockerfileInline"].as_str().unwrap(), &["FROM nginx\n", "=**/.git ", "=**/.env* ", "=shpyrd"]);
+}
+
+#[test]
+fn a_dockerfile_gets_the_code_that_it_does_not_copy() {
+    let dockerfile = "FROM ruby AS base\nCOPY Gemfile /app/\nRUN bundle install\nFROM base AS other";
+    let files = [("docker/Dockerfile", dockerfile), ("docker/Gemfile", ""), ("app/Gemfile", "gem 'rack'")];
+    let services = "web: {build: {context: docker, target: base}, command: rackup, volumes: ['./app:/app']}";
+    let (file, lost) = convert(services, &files);
+    let steps = "FROM base\nCOPY --chown=1000:1000 --exclude=**/.git app /app\n";
+    let want = format!("{}\n{steps}", dockerfile.replace("COPY Gemfile", "COPY docker/Gemfile"));
+    assert_eq!(
+        (lost.as_str(), &file["build"], &file["subPath"]),
+        ("", &json!({"dockerfileInline": want}), &Value::Null)
+    );
+
+    let (file, lost) =
+        convert(services, &[files.as_slice(), &[(".dockerignore", "app"), ("app/logo.png", "\0")]].concat());
+    assert!(file["build"]["dockerfileInline"].is_null() && !lost.is_empty(), "{file}");
+}

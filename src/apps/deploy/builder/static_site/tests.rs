@@ -175,3 +175,24 @@ fn a_build_tool_gets_no_link_to_a_private_file() {
     assert_eq!(found, ["public/[env].txt", "public/git", "public/outside"].map(Path::new));
     assert_eq!(links::pattern(&found[0]), "public/?env?.txt");
 }
+
+#[test]
+fn a_build_tool_gets_no_link_to_a_key_or_an_env_file() {
+    let private = "id_rsa privkey.pem tls.KEY tls.key.old a.p12 prod.env env.local config.php5 service-account.json";
+    for (names, is_left_out) in [(private, true), ("id_rsa.pub public.pem env.js index.php.html logo.svg", false)] {
+        for name in names.split(' ') {
+            let root = source(&[(name, ""), ("public/a.txt", &format!("-> ../{name}"))]);
+            assert_eq!(links::to_private_files(root.path()).unwrap().len(), usize::from(is_left_out), "{name}");
+        }
+    }
+    let root = source(&[
+        (".git/config", ""),
+        ("config/values", ""),
+        (".env", "-> config/values"),
+        ("dev.pem", "-> config/values"),
+        ("public/chain.txt", "-> ../.env"),
+        ("public/folder.key", "-> ../.git"),
+    ]);
+    let found = links::to_private_files(root.path()).unwrap();
+    assert_eq!(found, ["public/chain.txt", "public/folder.key"].map(Path::new));
+}

@@ -92,12 +92,12 @@ fn lost(account: &[Entry]) -> impl Iterator<Item = &Entry> {
     account.iter().filter(|entry| entry.outcome == Outcome::Lost)
 }
 
-/// The text of the line "Kept:".
+/// The text of the line "Kept:". The account covers only the Compose project, and not what the app's code needs.
 fn kept(account: &[Entry]) -> String {
     let keys: IndexSet<&str> = lost(account).map(|entry| entry.key.as_str()).collect();
     let shown = Vec::from_iter(keys.iter().copied().take(LOSSES_SHOWN)).join(", ");
     match keys.len() {
-        0 => "all that matters in production".to_owned(),
+        0 => "no known loss in the Compose project; your code is not checked".to_owned(),
         count if count <= LOSSES_SHOWN => format!("all but {shown}"),
         count => format!("all but {shown} and {} more", count - LOSSES_SHOWN),
     }

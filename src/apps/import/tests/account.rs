@@ -59,7 +59,7 @@ fn a_key_that_does_not_matter_in_production_has_its_reason() {
         let others = Vec::from_iter(summary.account.iter().skip(2));
         let is_excused = |entry: &&Entry| entry.outcome == Outcome::Harmless && entry.reason.is_some();
         assert!(!others.is_empty() && others.iter().all(is_excused), "{keys}: {others:#?}");
-        has(&summary.to_string(), &["all that matters in production"]);
+        has(&summary.to_string(), &["no known loss in the Compose project; your code is not checked"]);
     }
 }
 

@@ -7,9 +7,14 @@ use bko_base::mask::{Masker, variables};
 use regex::Regex;
 
 /// The last words of names that only configure what their other words say, such as `SESSION_DRIVER`.
-const SETTINGS: &str = "AGE ALG ALGO ALGORITHM AUDIENCE AUTHORITY BACKEND DISABLED DOMAIN DRIVER ENABLED ENDPOINT ENGINE EXPIRATION EXPIRES EXPIRY \
-    HEADER ISSUER LENGTH LIFETIME METHOD MINUTES MODE PORT PREFIX PROVIDER REALM RESOLVER SAMESITE SCOPE SCOPES SECONDS SECURE STORE STRATEGY \
-    TIMEOUT TTL TYPE URI URL";
+const SETTINGS: &str = "AGE ALG ALGO ALGORITHM AUD AUDIENCE AUTHORITY BACKEND DISABLED DISK DOMAIN DRIVER ENABLED ENDPOINT \
+    ENGINE EXP EXPIRATION EXPIRES EXPIRY FLOW FORMAT HANDLER HEADER ISSUER LENGTH LIFETIME LIMIT METHOD MINUTES MODE PORT PREFIX \
+    PROVIDER PROVIDERS REALM RESOLVER ROLE ROLES SAMESITE SCOPE SCOPES SECONDS SECURE STORE STRATEGY TIMEOUT TRANSPORT TTL TYPE \
+    URI URL";
+
+/// The ends of names whose values are public or only identify something, however random they look.
+const PUBLIC_ENDS: &str = "PUBLIC_KEY PUBKEY PUBLISHABLE_KEY CAPTCHA_SITE_KEY CAPTCHA_SITEKEY TURNSTILE_SITE_KEY PREFIX_KEY \
+    PARTITION_KEY CLIENT_ID PROJECT_ID TENANT_ID";
 
 /// With one of these words in its name, a number is an amount, as that of `MAX_TOKENS` is.
 const AMOUNTS: &str = "BUDGET BYTES COST COUNT DAYS EXPIRES HOURS INTERVAL ITERATIONS LIMIT MAX MAXIMUM MIN MINIMUM MS NUM PER \
@@ -32,14 +37,19 @@ const HASHES: [&str; 8] = ["$2a$", "$2b$", "$2y$", "$apr1$", "$argon2", "$pbkdf2
 static REFERENCE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"://(?:[^\s/@:]*:)?\$(?:\w+|\{\w+\}|\(\w+\))@").expect("it is valid"));
 
-/// Whether a variable's name or its value says so.
+/// Whether a variable is a secret by its name or by its value.
 pub(super) fn is_secret(name: &str, value: &str) -> bool {
     let upper = name.to_ascii_uppercase();
     let words = words(name);
+    let spelt = words.join("_");
+    if PUBLIC_ENDS.split_whitespace().any(|end| spelt.ends_with(end)) {
+        return variables::is_credential("", value);
+    }
+    let is_path = value.starts_with('/') || value.starts_with("./");
     let is_setting = words.last().is_some_and(|last| SETTINGS.split(' ').any(|word| word == last.as_str()))
         // An address without a login, and the path of a file, are checked by their look alone.
         || (upper.ends_with("DSN") && value.contains("://") && !value.contains('@') && !value.contains("key="))
-        || (value.starts_with('/') && [".json", ".pem", ".key", ".crt"].iter().any(|end| value.ends_with(end)));
+        || (is_path && [".json", ".pem", ".key", ".crt"].iter().any(|end| value.ends_with(end)));
     let is_amount = value.len() <= 10
         && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
         && words.iter().any(|word| AMOUNTS.split(' ').any(|known| known == word.as_str()));
@@ -75,6 +85,19 @@ pub(super) fn words(name: &str) -> Vec<String> {
 pub(super) fn is_for_secret(name: &str) -> bool {
     // A path, so that the name of a secret's file does not count.
     is_secret(name, "any/value")
+}
+
+/// Whether a value holds no secret whatever its name: it is empty, a switch, or says where the secret is.
+pub(super) fn is_empty_or_reference(value: &str) -> bool {
+    let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| value.starts_with(prefix));
+    // A Base64 key may begin with a slash too.
+    let is_path = has_prefix(&["/", "./", "../", "~/"]) && !value.contains(char::is_uppercase);
+    let is_empty_json = ["[]", "{}", "[]}", "\"\"}"].iter().any(|end| value.ends_with(end)) && value.len() < 20;
+    is_switch(value)
+        || ["on", "off", "enabled", "disabled", "nil", "~", "user_provided"].contains(&value.to_lowercase().as_str())
+        || is_path
+        || is_empty_json
+        || has_prefix(&["file:", "env:", "os.environ"])
 }
 
 fn is_switch(value: &str) -> bool {
@@ -155,7 +178,7 @@ impl Secrets {
         })
     }
 
-    /// Whether a text has one of them, or anything in the form of a credential.
+    /// Whether a text has one of these secrets, or anything in the form of a credential.
     pub(super) fn are_in(&self, text: &str) -> bool {
         self.found_in(text).next().is_some() || variables::is_credential("", &REFERENCE.replace_all(text, "://"))
     }

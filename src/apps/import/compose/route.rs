@@ -36,12 +36,14 @@ pub(super) struct Proxied {
     pub(super) routes: Vec<Route>,
     /// Why the route of a template may turn visitors away. Coolify and Dokploy apply the service's labels to it.
     pub(super) template_doubt: Option<String>,
-    /// Why none of its ports is published: it is a proxy whose rules would not hold here, or its login is no secret.
+    /// Why none of its ports is published: it is a proxy whose rules would not hold here, or it exposes a known secret.
     pub(super) lost_rules: Option<String>,
     /// Whether it is a proxy that only routes, so that the edge takes its place.
     pub(super) is_replaced: bool,
     /// Whether a proxy decides who reaches it, so that a port whose number Docker chooses is not meant for visitors.
     pub(super) is_behind: bool,
+    /// The indexes of the proxies that stay processes and probably pass requests to it.
+    pub(super) kept_proxies: Vec<usize>,
     /// What else of its labels or its settings does not work here.
     pub(super) losses: Vec<String>,
     /// The path of its Caddyfile in the container, and the copy that serves any host over plain HTTP.

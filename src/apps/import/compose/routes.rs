@@ -92,8 +92,10 @@ pub(super) fn assign(all: &mut [Service<'_>], files: &Merged<'_>, folder: &Folde
         (service.route, service.proxied) = (route, proxied);
     }
     let behind = configured::targets(&Proxies::new(all, files, folder, dotenv));
-    for index in behind {
-        all[index].proxied.is_behind = true;
+    for target in behind {
+        let proxied = &mut all[target.service].proxied;
+        proxied.is_behind = true;
+        proxied.kept_proxies.extend(target.is_likely.then_some(target.proxy));
     }
     // A proxy with its own settings may itself be reached by one of those routes.
     let configured = configured::all(&Proxies::new(all, files, folder, dotenv));
@@ -166,7 +168,7 @@ fn of(
     let losses = if is_replaced { traefik::other_protocols(service, proxies) } else { Vec::new() };
     let is_behind = route.as_ref().is_some_and(|it| !it.is_open_host()) || !routes.iter().all(Route::is_open);
     let template_doubt = labels.err();
-    (route, Proxied { routes, template_doubt, lost_rules, is_replaced, is_behind, losses, plain_caddyfile: None })
+    (route, Proxied { routes, template_doubt, lost_rules, is_replaced, is_behind, losses, ..Proxied::default() })
 }
 
 fn for_all_paths(has_path: bool) -> Open {

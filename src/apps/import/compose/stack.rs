@@ -118,10 +118,10 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     own_code::protect(&mut members, &mut variables);
     if !(is_template || is_coolify) {
         values::ask_for_placeholders(&mut members, &mut variables, plan);
-        known_secrets::replace(&mut members, &hosts, &mut variables, plan);
-        if !(hosts.is_empty() && local.is_empty()) {
-            values::leave_development(&mut members, plan);
-        }
+    }
+    known_secrets::replace(&mut members, file.all, &hosts, &mut variables, plan);
+    if !(is_template || is_coolify || (hosts.is_empty() && local.is_empty())) {
+        values::leave_development(&mut members, plan);
     }
     own_code::name_missing(&members, file);
     addresses::replace(&mut members, &hosts, is_template || is_coolify, &mut variables, plan);

@@ -55,8 +55,16 @@ pub(super) fn all(proxies: &Proxies<'_, '_>) -> Vec<Configured> {
     found
 }
 
-/// The indexes of the services that a proxy may lead to by its own settings, whoever reaches that proxy.
-pub(super) fn targets(proxies: &Proxies<'_, '_>) -> Vec<usize> {
+/// A proxy and a service that it may lead to, by their indexes.
+pub(super) struct Target {
+    pub(super) proxy: usize,
+    pub(super) service: usize,
+    /// False for a tool, such as a queue, that the proxy's settings do not name.
+    pub(super) is_likely: bool,
+}
+
+/// The services that a proxy may lead to by its own settings, whoever reaches that proxy.
+pub(super) fn targets(proxies: &Proxies<'_, '_>) -> Vec<Target> {
     let (traefiks, mut found) = (Traefiks::new(proxies), Vec::new());
     for (index, proxy) in proxies.all.iter().enumerate() {
         let program = proxy.program().0;
@@ -65,13 +73,17 @@ pub(super) fn targets(proxies: &Proxies<'_, '_>) -> Vec<usize> {
             continue;
         }
         if program == traefik::PROGRAM {
-            found.extend(traefiks.file_routes(index).into_iter().flatten().map(|(target, _)| target));
+            let routes = traefiks.file_routes(index).into_iter().flatten();
+            found.extend(routes.map(|(service, _)| Target { proxy: index, service, is_likely: true }));
         }
         let text = words(proxy, proxies);
         // Caddy also takes a host without a port.
         let named = Vec::from_iter(hosts::in_text(&text).into_iter().chain(text.split(' ')));
         let is_target = |one: &Service<'_>| one.name != proxy.name && (one.answers_to(&named) || proxy.uses(one));
-        found.extend(proxies.all.iter().enumerate().filter(|(_, one)| is_target(one)).map(|(target, _)| target));
+        for (service, one) in proxies.all.iter().enumerate().filter(|(_, one)| is_target(one)) {
+            let is_likely = one.answers_to(&named) || one.is_proxy() || !one.is_tool();
+            found.push(Target { proxy: index, service, is_likely });
+        }
     }
     found
 }

@@ -97,7 +97,7 @@ fn is_used(service: &Service<'_>, all: &[Service<'_>]) -> bool {
 /// Marks the services that are left out, and those whose ports stay private.
 pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, folder: &Folder<'_>, dotenv: &Dotenv) {
     if coolify::has_header(top) || folder.is_file(&folder.beside("template.toml")) {
-        return;
+        return known_secrets::withhold(all, folder, dotenv);
     }
     let has_own_code = all.iter().any(Service::is_built);
     let by_hand = Vec::from_iter(all.iter().map(|service| is_by_hand(service, all, dotenv)));
@@ -130,7 +130,7 @@ pub(in crate::import::compose) fn mark(all: &mut [Service<'_>], top: &Node<'_>, 
             service.proxied.routes.clear();
         }
     }
-    known_secrets::withhold(all, dotenv);
+    known_secrets::withhold(all, folder, dotenv);
 }
 
 /// Why a published port of a service only serves development.

@@ -94,6 +94,15 @@ impl Template {
         all.collect()
     }
 
+    /// The value that its `.env` gives a variable, as a text for Compose. A generated value is a lone dollar sign.
+    pub(super) fn written_value(&self, name: &str) -> Option<String> {
+        let (_, value) = self.env().into_iter().find(|(other, value)| other == name && !value.is_empty())?;
+        let value = template::replace(&value, |found| {
+            self.0["variables"].get(found.name).map_or_else(|| found.written.to_owned(), scalar)
+        });
+        Some(if value.contains('$') { "$$".to_owned() } else { value })
+    }
+
     /// Sets its variables, and returns the templates of its files by the source that mounts them.
     pub(super) fn apply(&self, hosts: &[Host<'_, '_>], variables: &mut Variables) -> Vec<(String, String)> {
         let named = hosts.iter().flat_map(|host| host.names.iter().map(move |name| (name.clone(), host.address())));

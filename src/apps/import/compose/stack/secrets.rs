@@ -2,7 +2,8 @@
 
 use bko_base::shell;
 
-use super::member::{Kind, Member};
+use super::known_secrets::files;
+use super::member::{Kind, Member, Mount};
 use super::variables::Variables;
 use super::{File, mounts, template};
 use crate::import::secret::is_secret;
@@ -50,29 +51,23 @@ fn is_secret_file(path: &str, text: &str) -> bool {
         || path.ends_with(".docker/config.json")
         || SECRET_FILES.iter().any(|end| name.trim_end_matches(".txt").ends_with(end));
     let is_in_folder = path.split('/').rev().skip(1).any(|folder| folder.trim_start_matches('.') == "secrets");
+    has_key_or_logins(text) || ((is_named || is_in_folder) && !text.starts_with("#!"))
+}
+
+/// Whether [`protect`] replaces all of a mounted file by a config var.
+pub(super) fn is_replaced_whole(mount: &Mount<'_>) -> bool {
+    let Kind::File { text, path: Some(path) } = &mount.kind else { return false };
+    is_secret_file(path, text) || is_secret_file(&mount.target, text)
+}
+
+/// Whether a template has a private key, or lines such as `ann:$apr1$…`, which htpasswd writes.
+pub(super) fn has_key_or_logins(text: &str) -> bool {
     let has_key = text.lines().any(|line| line.contains("-----BEGIN") && line.contains("PRIVATE KEY"));
-    // As in `ann:$apr1$…`, which htpasswd writes.
     let is_login = |line: &str| {
         let hash = line.split_once(':').map_or("", |(_, hash)| hash);
         ["$apr1$", "$2a$", "$2b$", "$2y$", "$5$", "$6$", "{SHA}"].iter().any(|start| hash.starts_with(start))
     };
-    has_key || text.replace("$$", "$").lines().any(is_login) || ((is_named || is_in_folder) && !text.starts_with("#!"))
-}
-
-/// Whether a line such as `password: WORD`, `token = "WORD"` or `requirepass WORD` seems to have a secret.
-fn has_secret_line(text: &str) -> bool {
-    let is_quote = |letter: char| letter.is_whitespace() || "\"',;=".contains(letter);
-    text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';', '/'])).any(|line| {
-        let (name, value) = line.split_once([':', '=', ' ']).unwrap_or(("", line));
-        let value = value.trim_matches(is_quote);
-        // nginx names its servers with these.
-        let is_server =
-            ["proxy_pass", "fastcgi_pass", "uwsgi_pass", "grpc_pass"].contains(&name) && !value.contains('@');
-        !is_server
-            && !value.contains(['$', '(', '{'])
-            && !value.starts_with('/')
-            && is_secret(name.trim_matches(is_quote), value)
-    })
+    has_key || text.replace("$$", "$").lines().any(is_login)
 }
 
 /// The path of a mounted key, or of settings for production, that a fresh clone lacks because it is not committed.
@@ -101,13 +96,11 @@ pub(super) fn protect(member: &mut Member<'_, '_>, file: &File<'_, '_>, variable
                     mount.kind = as_config_var(&mount.from, name, &path, Some("\n"), variables);
                 }
             }
-            Kind::File { text, path: Some(path) }
-                if is_secret_file(path, text) || is_secret_file(&mount.target, text) =>
-            {
+            Kind::File { text, path: Some(path) } if is_replaced_whole(mount) => {
                 let name = path.rsplit('/').next().unwrap_or_default();
                 mount.kind = as_config_var(&mount.from, name, path, Some(text), variables);
             }
-            Kind::File { text, .. } if has_secret_line(&template::with_defaults(text)) => mount.from.remark(&format!(
+            Kind::File { text, .. } if !files::secrets(&mount.target, text).is_empty() => mount.from.remark(&format!(
                 "{} seems to contain a secret, and is stored in the app's settings; use a config var with `expand`",
                 mount.target
             )),

@@ -88,6 +88,9 @@ spec:
                     dockerfile:
                       description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
                       type: "string"
+                    dockerfileInline:
+                      description: "The text of a Dockerfile, up to 32 KiB, which is built instead of a file."
+                      type: "string"
                     env:
                       description: "Build arguments, or the environment of buildpacks and of a static site's build."
                       items:
@@ -366,6 +369,9 @@ spec:
                             type: "string"
                           dockerfile:
                             description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                            type: "string"
+                          dockerfileInline:
+                            description: "The text of a Dockerfile, up to 32 KiB, which is built instead of a file."
                             type: "string"
                           env:
                             description: "Build arguments, or the environment of buildpacks and of a static site's build."
@@ -2279,6 +2285,9 @@ spec:
                               dockerfile:
                                 description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
                                 type: "string"
+                              dockerfileInline:
+                                description: "The text of a Dockerfile, up to 32 KiB, which is built instead of a file."
+                                type: "string"
                               env:
                                 description: "Build arguments, or the environment of buildpacks and of a static site's build."
                                 items:
@@ -2375,6 +2384,9 @@ spec:
                       type: "array"
                     dockerfile:
                       description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                      type: "string"
+                    dockerfileInline:
+                      description: "The text of a Dockerfile, up to 32 KiB, which is built instead of a file."
                       type: "string"
                     env:
                       description: "Build arguments, or the environment of buildpacks and of a static site's build."
@@ -3310,6 +3322,9 @@ spec:
                             type: "string"
                           dockerfile:
                             description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                            type: "string"
+                          dockerfileInline:
+                            description: "The text of a Dockerfile, up to 32 KiB, which is built instead of a file."
                             type: "string"
                           env:
                             description: "Build arguments, or the environment of buildpacks and of a static site's build."
@@ -4363,6 +4378,9 @@ spec:
                                 type: "string"
                               dockerfile:
                                 description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                                type: "string"
+                              dockerfileInline:
+                                description: "The text of a Dockerfile, up to 32 KiB, which is built instead of a file."
                                 type: "string"
                               env:
                                 description: "Build arguments, or the environment of buildpacks and of a static site's build."

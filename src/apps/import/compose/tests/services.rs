@@ -74,11 +74,12 @@ fn uploads_in_mounted_code_get_a_volume_that_the_proxy_reads() {
 }
 
 #[test]
-fn a_dockerfile_outside_its_context_is_built_if_it_copies_nothing() {
+fn a_dockerfile_outside_its_context_is_built() {
     let services = format!("web: {{{WEB}}}, tool: {{build: {{context: api, dockerfile: ../docker/Dockerfile}}}}");
     let (file, _) = repository(&services, &[("docker/Dockerfile", "FROM node\nCMD tool")]);
     assert_eq!(file["processes"]["tool"]["build"], json!({"context": "docker"}));
-    has(&losses(&services, &[("docker/Dockerfile", COPIES)]), &["outside the folder"]);
+    let (file, _) = repository(&services, &[("docker/Dockerfile", COPIES), ("api/index.js", "")]);
+    assert_eq!(file["processes"]["tool"]["build"], json!({"context": "api", "dockerfile": "../docker/Dockerfile"}));
 }
 
 #[test]

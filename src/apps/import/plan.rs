@@ -268,6 +268,10 @@ impl Plan {
         self.bindings.iter().any(|binding| binding.kind == kind.to_string())
     }
 
+    pub(super) fn has_volume(&self) -> bool {
+        self.edits.iter().flat_map(|edit| &edit.changes).any(|change| change.path[0] == "volumes")
+    }
+
     /// Mounts a volume, which the first deploy makes.
     pub(super) fn volume(&mut self, from: &Node<'_>, process: &str, volume: &Volume<'_>, path: &str) {
         let name = self.volume_name(volume);

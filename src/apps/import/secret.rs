@@ -23,6 +23,9 @@ const AMOUNTS: &str = "BUDGET BYTES COST COUNT DAYS EXPIRES HOURS INTERVAL ITERA
 /// The ends of names whose values are secret, however short or plain they are.
 const SECRET_ENDS: [&str; 8] = ["PASSWORD", "PASSWD", "PASSCODE", "_PASS", "_PWD", "SECRET", "PEPPER", "MNEMONIC"];
 
+/// The same for keys, unless the value only says where the key is.
+const KEY_ENDS: [&str; 6] = ["SECRET_KEY", "SECRETKEY", "KEY_BASE", "SIGNING_KEY", "JWT_KEY", "APP_KEY"];
+
 /// The ends of the keys of a connection string that have its secret.
 const SECRET_OPTIONS: [&str; 7] = ["PASSWORD", "PASSWD", "PWD", "SECRET", "ACCOUNTKEY", "ACCESSKEY", "APIKEY"];
 
@@ -61,6 +64,7 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
     // The address of a webhook is all that it takes to call it.
     let name = if is_amount || (is_setting && !upper.contains("WEBHOOK")) { "" } else { name };
     (!is_switch(value) && has_secret_end(&upper))
+        || (!is_empty_or_reference(value) && KEY_ENDS.iter().any(|end| spelt.replace("__", "_").ends_with(end)))
         || login_passwords(&upper, value).next().is_some()
         || HASHES.iter().any(|start| value.replace("$$", "$").contains(start))
         || has_bearer_token(value)

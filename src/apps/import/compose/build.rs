@@ -16,8 +16,9 @@ const DEVELOPMENT: [&str; 6] = ["dev", "development", "devel", "develop", "local
 const PRODUCTION: [&str; 7] = ["production", "prod", "release", "runner", "runtime", "final", "deploy"];
 /// The ends of the names of files, and the names of folders, that an image copies to install its dependencies.
 const MANIFESTS: &str = ".json .lock .txt .toml .yaml .yml .mod .sum .sh .conf .ini .cnf .xml .csproj .npmrc .md \
-                         Gemfile Pipfile Caddyfile package composer. go. entrypoint start";
-const SETUP_FOLDERS: [&str; 7] = ["requirements", "docker", ".docker", "compose", "scripts", "patches", "prisma"];
+                         Gemfile Pipfile Caddyfile package composer. go. entrypoint start .lockb .gemspec -version .nvmrc .yarnrc \
+                         mvnw gradlew";
+const SETUP_FOLDERS: &str = "requirements docker .docker compose scripts patches prisma bin config .yarn .mvn gradle";
 
 #[derive(Clone, Default)]
 pub(super) struct Build {
@@ -97,7 +98,7 @@ fn production_stage(stages: &[Stage]) -> Option<&Stage> {
 
 fn is_code(source: &str) -> bool {
     let is_manifest = MANIFESTS.split_whitespace().any(|end| source.ends_with(end));
-    !is_manifest && !source.split('/').any(|part| SETUP_FOLDERS.contains(&part))
+    !is_manifest && !source.split('/').any(|part| SETUP_FOLDERS.split(' ').any(|name| name == part))
 }
 
 impl Build {

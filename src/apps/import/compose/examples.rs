@@ -12,9 +12,11 @@ const GENERAL: [&str; 7] = [".env.production", ".env.prod", "production.env", "p
 const GENERAL_EXAMPLES: [&str; 6] =
     ["example.env", "sample.env", "dotenv.example", "dotenv.sample", ".env.dev", ".env.development"];
 /// Parts of values that are only right on a developer's machine, or that may be placeholders.
-const DOUBTFUL: &str = "localhost 127.0.0.1 settings.local settings.dev example. your replace xxx < /path/to";
+const DOUBTFUL: &str =
+    "localhost 127.0.0.1 docker.internal settings.local settings.dev example. your replace xxx < /path/to";
 /// The values for development of a variable whose name has this end, each with the one for production.
-const SWITCHES: [(&str, &str); 3] = [
+const SWITCHES: [(&str, &str); 4] = [
+    ("PROFILES_ACTIVE", "development:production local:prod dev:prod"),
     ("DEBUG", "true:false True:False TRUE:FALSE 1:0 on:off yes:no"),
     ("ENV", "development:production Development:Production local:production dev:prod"),
     ("ENVIRONMENT", "development:production Development:Production local:production dev:prod"),
@@ -68,7 +70,8 @@ pub(super) fn default(name: &str, value: &Text) -> Option<String> {
     if text.is_empty() || text.starts_with("# ") || value.is_unknown() {
         return Some(String::new());
     }
-    if value.is_secret(name) || is_placeholder(text) || has_part(text, DOUBTFUL) {
+    let is_stand_in = ["key", "todo", "tbd"].iter().any(|word| text.eq_ignore_ascii_case(word));
+    if is_stand_in || value.is_secret(name) || is_placeholder(text) || has_part(text, DOUBTFUL) {
         return None;
     }
     Some(for_production(name, text).unwrap_or(text).to_owned())

@@ -9,6 +9,7 @@ mod arguments;
 mod attributes;
 mod builds;
 mod checks;
+mod code_settings;
 mod commands;
 mod coolify;
 mod databases;
@@ -123,13 +124,14 @@ pub(super) fn read<'s, 'a>(file: &File<'s, 'a>, chosen: Option<&Service<'a>>, pl
     if !(is_template || is_coolify || (hosts.is_empty() && local.is_empty())) {
         values::leave_development(&mut members, plan);
     }
+    code_settings::replace_keys(&mut members, file.folder, &mut variables);
     own_code::name_missing(&members, file);
     addresses::replace(&mut members, &hosts, is_template || is_coolify, &mut variables, plan);
     members.iter_mut().for_each(|member| secrets::protect(member, file, &mut variables));
     limits::check(&mut members)?;
-    names::rename_hosts(&mut members, file);
+    names::rename_hosts(&mut members, file, plan);
     release::choose(&mut members, file);
-    builds::share_image(&mut members, file);
+    builds::share_image(&mut members, if local.is_empty() { &hosts } else { &local }, file);
     members.iter_mut().for_each(|member| unset::fill_port(member, &hosts, &mut variables));
     for member in members.iter_mut().filter(|member| member.process != RELEASE && !process::is_once(member, file)) {
         mounts::add_uploads(member, file.folder);

@@ -1,5 +1,6 @@
 //! A team's own code: its builds, its processes and its variables.
 
+mod code_settings;
 mod databases;
 mod development;
 mod mounted_code;

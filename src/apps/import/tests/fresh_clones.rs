@@ -159,3 +159,34 @@ fn a_procfile_that_adds_a_process_is_a_loss() {
     let nested = ("compose.yaml", "services: {web: {build: api, ports: ['80:80']}}");
     assert!(!is_whole(&[nested, ("api/Procfile", clock)]) && is_whole(&[nested, ("Procfile", clock)]));
 }
+
+#[test]
+fn a_procfile_does_not_replace_the_command_of_a_dockerfile() {
+    let (file, notes) = import(&[("compose.yaml", WEB), ("Dockerfile", "FROM a\nCMD new"), ("Procfile", "web: old")]);
+    assert_eq!(file["processes"]["web"]["build"], json!({"context": "."}));
+    has(&notes, &["Procfile is not read"]);
+}
+
+#[test]
+fn a_file_that_wins_over_compose_names_the_volume_that_it_lacks() {
+    let compose = "services: {web: {image: a, volumes: ['kept:/srv/state', 'gems:/usr/bundle', '.:/app']}}";
+    let notes = |fly: &str| import(&[("fly.toml", fly), ("compose.yaml", compose)]).1;
+    has(&notes("app = 'shop'"), &["has no volume for its /srv/state, so"]);
+    assert!(!notes("app = 'shop'\n[mounts]\nsource = 'a'\ndestination = '/a'").contains("has no volume for its"));
+}
+
+#[test]
+fn an_override_for_development_that_has_all_ports_is_a_loss() {
+    let other = ("compose.override.yaml", "services: {web: {ports: ['80:80'], environment: [DEBUG=1]}}");
+    let summary = imported(&[("compose.yaml", "services: {web: {build: .}}"), other]).summary.unwrap();
+    has(&summary.unsupported.concat(), &["compose.override.yaml is not read, and has routes or ports"]);
+    assert!(is_whole(&[("compose.yaml", WEB), other]));
+}
+
+#[test]
+fn an_example_gives_no_default_for_development() {
+    let example = (".env.example", "SPRING_PROFILES_ACTIVE=dev\nQUEUE_HOST=host.docker.internal\nWALLET=key");
+    let result = imported(&[("compose.yaml", "services: {job: {image: job, env_file: .env}}"), example]);
+    has(&result.text, &["${SPRING_PROFILES_ACTIVE:-prod}"]);
+    assert_eq!(result.required, ["QUEUE_HOST", "WALLET"]);
+}

@@ -31,7 +31,7 @@ pub(super) const FOLDERS: [&str; 14] = [
 /// In the order in which Compose prefers them.
 const USUAL: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 /// Compose lays the first of these over its file.
-const OVERRIDES: [&str; 4] =
+pub(super) const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 /// The words in the name of a file for production, of one that others build on, and of one for anything else.
 const PRODUCTION: [&str; 5] = ["production", "prod", "prd", "deploy", "live"];

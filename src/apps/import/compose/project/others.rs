@@ -7,7 +7,8 @@ use bko_base::printable;
 use serde_json::Value;
 
 use super::super::addons;
-use super::found::{self, EXAMPLE_ENDS, FOLDERS, GUIDES, OTHER};
+use super::super::volumes::{DATA, DEPENDENCIES};
+use super::found::{self, EXAMPLE_ENDS, FOLDERS, GUIDES, OTHER, OVERRIDES};
 use super::paths::{inside, parent};
 use super::{MOST_FILES, Project, at, defined, items};
 use crate::import::folder::Load;
@@ -125,23 +126,50 @@ pub(super) fn with_routes(folder: &Folder<'_>, read: &[&Source]) -> Vec<Source> 
     parsed.filter(|other| adds_routes(&other.value, read)).collect()
 }
 
+/// The override file that is left out, if no other file has a port or a route.
+fn with_all_ports(folder: &Folder<'_>, read: &[&Source]) -> Option<Source> {
+    let mut services = read.iter().flat_map(|source| defined(&source.value, "services"));
+    if services.any(|(_, keys)| has_route(keys) || !keys["ports"].is_null()) {
+        return None;
+    }
+    let path = OVERRIDES.into_iter().map(|name| folder.beside(name)).find(|path| folder.is_file(path))?;
+    let other = Source::parse_compose(&path, &folder.mounted_text(&path)?).ok()?;
+    let has_ports = defined(&other.value, "services").any(|(_, keys)| is_published(keys));
+    has_ports.then_some(other)
+}
+
 /// Names the routes in the files that a project does not have.
 pub(in crate::import) fn name_routes(project: &Project, folder: &Folder<'_>, plan: &mut Plan) {
-    for other in with_routes(folder, &Vec::from_iter(project.sources())) {
+    let read = Vec::from_iter(project.sources());
+    for other in with_routes(folder, &read).into_iter().chain(with_all_ports(folder, &read)) {
         let files = if found::is_complete(&other.value) { "it" } else { "it after the other files" };
         let advice = format!(
-            "{} is not read, and has routes that these files lack; if production uses it, pass {files} with --from, \
-             and otherwise pass only the others",
+            "{} is not read, and has routes or ports that these files lack; if production uses it, pass {files} \
+             with --from, and otherwise pass only the others",
             other.file
         );
         plan.lose(&project.top().get("services"), &advice);
     }
 }
 
+/// The path in the container of a mount that keeps what the app writes.
+fn data_folder(mount: &Value) -> Option<String> {
+    let line = match mount.as_str() {
+        Some(line) => line.to_owned(),
+        None => format!("{}:{}", mount["source"].as_str()?, mount["target"].as_str()?),
+    };
+    let (source, rest) = line.rsplit_once(":/").filter(|_| !line.ends_with(":ro") && mount["read_only"] != true)?;
+    let target = format!("/{}", rest.split(':').next()?);
+    let has_part = |names: &[&str]| target.split('/').any(|part| names.contains(&part));
+    let is_cache = has_part(&DEPENDENCIES) || has_part(&["cache", ".cache", ".m2", ".npm", "pkg", "tmp"]);
+    let is_data = !is_cache && (has_part(&DATA) || !source.starts_with(['.', '/', '~', '$']));
+    is_data.then_some(target)
+}
+
 /// Tells what a Compose project has beside the file of another platform, which wins over it.
 pub(in crate::import) fn name_project(top: &Node<'_>, folder: &Folder<'_>, plan: &mut Plan) {
     let sources = found::choose(folder).unwrap_or_default();
-    let (mut services, mut lacking) = (BTreeSet::new(), BTreeSet::new());
+    let (mut services, mut lacking, mut data) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for (name, keys) in sources.iter().flat_map(|source| defined(&source.value, "services")) {
         let image = keys["image"].as_str().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
         let program = image.split([':', '@']).next().unwrap_or_default();
@@ -149,10 +177,21 @@ pub(in crate::import) fn name_project(top: &Node<'_>, folder: &Folder<'_>, plan:
             addons::of_program(program).or(["mysql", "mariadb"].contains(&program).then_some(AddonKind::MariaDb));
         lacking.extend(kind.map_or(program == "mongo", |kind| !plan.has_addon(kind)).then_some(name.as_str()));
         services.insert(name.as_str());
+        if kind.is_none() && program != "mongo" {
+            data.extend(items(at(keys, "volumes")).iter().filter_map(data_folder));
+        }
     }
     let list = |names: &BTreeSet<&str>| printable::line(&Vec::from_iter(names.iter().copied()).join(", "), 120);
     let from = String::from_iter(sources.iter().map(|source| format!(" --from {}", source.file)));
     let remedy = format!("delete shpyrd.yaml and pass{from}");
+    if !data.is_empty() && !plan.has_volume() {
+        let folders = printable::line(&Vec::from_iter(data).join(", "), 120);
+        let advice = format!(
+            "this file wins over the Compose project, and has no volume for its {folders}, so each restart loses that \
+             data; add it to `volumes`, or {remedy}"
+        );
+        plan.lose(top, &advice);
+    }
     if !lacking.is_empty() {
         let lacking = list(&lacking);
         let advice = format!(

@@ -5,11 +5,13 @@ use bko_apps_core::validate::WEB;
 use serde_json::json;
 
 use super::super::build::Build;
+use super::super::examples;
 use super::super::service::Service;
 use super::member::Member;
-use super::{File, addresses, arguments, databases, obstacles};
+use super::public::Host;
+use super::{File, addresses, arguments, databases, obstacles, template};
 use crate::import::secret::is_secret;
-use crate::import::{Node, Plan};
+use crate::import::{Node, Plan, amounts};
 
 /// The official images whose servers start as root, and then switch to their own user.
 const SWITCH_USER: [&str; 6] = ["nginx", "httpd", "caddy", "traefik", "wordpress", "drupal"];
@@ -19,8 +21,23 @@ const ROOT_IMAGES: [&str; 2] = ["openresty", "frankenphp"];
 const ROOT_PROGRAMS: &str =
     "supervisord nginx apache2-foreground apache2ctl cron crond chown gosu su-exec apt-get apk pip";
 
+/// The Procfile that would replace the command of a member's Dockerfile in the app's image.
+fn competing_procfile(member: &Member<'_, '_>, file: &File<'_, '_>) -> Option<String> {
+    let build = member.service.build.as_ref().filter(|_| member.command.is_none() && member.entrypoint.is_none())?;
+    let path = build.stage.as_ref().map(|_| build.path("Procfile"))?;
+    let read = procfile::parse(file.folder.mounted_text(&path)?.as_bytes()).ok()?;
+    read.processes.contains_key(&member.process).then_some(path)
+}
+
+/// Whether `web` has another `PORT` than the port of its host, which the app's image would get instead.
+fn has_other_port(member: &Member<'_, '_>, hosts: &[Host<'_, '_>]) -> bool {
+    let stated = member.env.get("PORT").and_then(|(_, value)| amounts::port(&template::plain(value)?));
+    let served = hosts.iter().find(|host| host.service.name == member.service.name).and_then(|host| host.port);
+    member.process == WEB && stated.zip(served).is_some_and(|(stated, served)| stated != served)
+}
+
 /// Gives the app's image to the built members if it can serve them all. They then get every config var.
-pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
+pub(super) fn share_image(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], file: &File<'_, '_>) {
     let built = Vec::from_iter(members.iter().filter(|member| member.service.is_built()));
     let Some((first, build)) = built.iter().find_map(|one| Some((one.service, one.service.build.as_ref()?))) else {
         return;
@@ -33,13 +50,18 @@ pub(super) fn share_image(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
     // Without a `web`, the app's image would bring its own.
     let has_web = members.iter().any(|one| one.process == WEB);
     let is_above = build.context.starts_with("..") || (build.dockerfile.starts_with("..") && !build.is_inline);
-    if is_one && has_web && (has_commands || has_free_names) && !is_above {
+    let would_differ = built.iter().any(|one| has_other_port(one, hosts) || competing_procfile(one, file).is_some());
+    if is_one && has_web && (has_commands || has_free_names) && !is_above && !would_differ {
         members.iter_mut().for_each(|member| member.has_app_image = member.service.is_built());
     }
 }
 
 /// Compose ignores a Procfile, but the app's image runs each of its process types.
 pub(super) fn name_procfile(members: &[Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
+    for path in members.iter().filter_map(|member| competing_procfile(member, file)) {
+        let advice = format!("{path} is not read, as in Compose; add the processes of it that production needs");
+        file.top.get("services").remark(&advice);
+    }
     let build = members.iter().filter(|member| member.has_app_image).find_map(|member| member.service.build.as_ref());
     let Some(path) = build.map(|build| build.path("Procfile")).filter(|path| file.folder.is_file(path)) else { return };
     let (from, cure) = (file.top.get("services"), "delete it if it is stale");
@@ -142,6 +164,18 @@ fn write_arguments<'a>(
             ));
             continue;
         }
+        let replacing = service.build.as_ref().filter(|build| build.replaces.is_some());
+        let text = match replacing.zip(examples::for_production(&name, &text)) {
+            Some((build, new)) if build.arguments.get(&name) == Some(&false) => {
+                from.remark(&format!("{name}={text} is for development, so it is {new}"));
+                new.to_owned()
+            }
+            Some(_) => {
+                from.needless("this is for development, and the build for production does not need it");
+                continue;
+            }
+            None => text,
+        };
         if value.is_from_file {
             from.remark("the value comes from .env, so review `build.env` before you commit");
         }

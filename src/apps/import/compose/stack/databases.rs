@@ -24,7 +24,8 @@ use crate::import::{Folder, Plan};
 /// The last parts of the names of images whose files are consistent only while they are stopped.
 const PROGRAMS: &str = "mysql mysql-server mariadb percona percona-server mongo mongodb mongodb-community-server \
                         clickhouse clickhouse-server cassandra scylla couchdb neo4j influxdb cockroach elasticsearch \
-                        opensearch surrealdb arangodb memcached etcd";
+                        opensearch surrealdb arangodb memcached etcd virtuoso virtuoso-opensource-7 fuseki jena-fuseki \
+                        graphdb blazegraph";
 /// Parts of the names of images that create roles or databases in their PostgreSQL.
 const SUPERUSER_IMAGES: &str = "logto zitadel windmill supabase postgrest odoo temporalio electricsql";
 /// Commands that do so.

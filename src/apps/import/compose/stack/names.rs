@@ -1,16 +1,31 @@
 //! The names by which the services of a stack reach each other. Pure.
 
+use std::collections::BTreeSet;
+
 use bko_apps_core::validate::{RELEASE, WEB};
 use bko_base::dns;
 
 use super::super::hosts::HOST_ENDS;
 use super::member::Member;
-use super::{File, proxy, template};
+use super::{File, code_settings, proxy, template};
 use crate::import::Plan;
 
 /// What stands in front of a host in commands, connection strings and configuration files.
-const BEFORE_HOST: [&str; 11] =
-    ["upstream ", "://", "@", "host=", "host ", "host: ", "host = ", "<host>", "-h ", "-z ", "server "];
+const BEFORE_HOST: [&str; 13] = [
+    "upstream ",
+    "://",
+    "@",
+    "host=",
+    "host ",
+    "host: ",
+    "host = ",
+    "<host>",
+    "-h ",
+    "-z ",
+    "server ",
+    "server=",
+    "data source=",
+];
 
 fn is_valid(host: &str) -> bool {
     dns::is_label(&host.to_ascii_lowercase()) && host.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -27,7 +42,7 @@ pub(super) fn mentions(text: &str, host: &str) -> Vec<usize> {
 
 /// Whether the word between these texts is a host, and not a user or a database of the same name.
 fn is_address(before: &str, after: &str) -> bool {
-    let authority = after.split(['/', ' ', ',', '\n', '"']).next().unwrap_or_default();
+    let authority = after.split(['/', ' ', ',', ';', '\n', '"']).next().unwrap_or_default();
     let has_port =
         after.strip_prefix(':').is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit() || c == '$'));
     let ends_with = |start: &&str| {
@@ -62,7 +77,7 @@ pub(super) fn holds_host(name: &str) -> bool {
 
 /// Replaces the names that DNS does not allow, such as `my_db`, and `web` where a proxy has taken it, by the name of
 /// their process.
-pub(super) fn rename_hosts(members: &mut [Member<'_, '_>], file: &File<'_, '_>) {
+pub(super) fn rename_hosts(members: &mut [Member<'_, '_>], file: &File<'_, '_>, plan: &mut Plan) {
     let mut changes = Vec::new();
     for member in members.iter() {
         // A name with a dot may be a public one too, which must stay as it is.
@@ -77,8 +92,33 @@ pub(super) fn rename_hosts(members: &mut [Member<'_, '_>], file: &File<'_, '_>) 
     }
     for member in members {
         proxy::uncover(member, file, |text| changes.iter().any(|(old, _)| has_address(text, old)));
+        override_settings(member, &changes, file, plan);
         for (old, new) in &changes {
             rename_in(member, old, new);
+        }
+    }
+}
+
+/// Copies the settings in a member's image that have a renamed host into variables, in which it can be replaced.
+fn override_settings(member: &mut Member<'_, '_>, changes: &[(String, String)], file: &File<'_, '_>, plan: &mut Plan) {
+    let from = member.service.node.clone();
+    let files = if changes.is_empty() { Vec::new() } else { code_settings::files(member, file.folder) };
+    // The first file with a setting decides its value.
+    let mut seen = BTreeSet::new();
+    for code_settings::SettingsFile { path, text, settings } in files {
+        for (old, new) in changes.iter().filter(|(old, _)| settings.is_empty() && has_address(&text, old)) {
+            if !is_client_of(member, old) && !member.service.answers_to(&[old.as_str()]) {
+                plan.lose(&from, &format!("{path} has the host {old}, which is {new} here; change it"));
+            }
+        }
+        for setting in settings.into_iter().filter(|it| seen.insert(it.name.clone())) {
+            let (name, value) = (&setting.name, template::literal(&setting.value));
+            let context = if holds_host(name) { "host=" } else { "" };
+            let has_host = changes.iter().any(|(old, new)| renamed(context, &value, old, new).is_some());
+            if has_host && !code_settings::is_overridden(member, &setting) {
+                from.remark(&format!("{path} has a host that is renamed here, so the variable {name} overrides it"));
+                member.env.entry(name.clone()).or_insert_with(|| (from.clone(), String::new())).1 = value;
+            }
         }
     }
 }

@@ -4,7 +4,7 @@ use super::super::service::Service;
 use super::super::{jobs, local_images};
 use super::member::{Kind, Member};
 use super::public::Host;
-use super::{File, development, storage};
+use super::{File, arguments, development, storage, template};
 use crate::import::Plan;
 
 /// The servers for development that answer only for `localhost`.
@@ -70,6 +70,62 @@ fn answers_only_locally(service: &Service<'_>, lines: &[String], file: &File<'_,
         && !paths.any(|path| file.folder.has_text(&path, "allowedHosts"))
 }
 
+/// Whether it starts Rails, whose default environment is that for development, and nothing chooses another.
+fn has_default_rails_environment(member: &Member<'_, '_>, lines: &[String]) -> bool {
+    let line = format!("{} ", lines.join(" "));
+    let dockerfile = member.service.build.as_ref().map_or("", |build| build.text.as_str());
+    let is_set = |name: &&str| member.env.contains_key(*name) || dockerfile.contains(*name) || line.contains(*name);
+    (line.contains("rails s ") || line.contains("rails server "))
+        && !line.contains("production")
+        && !["RAILS_ENV", "RACK_ENV"].iter().any(is_set)
+}
+
+/// A variable for the pages that only the example of their `.env` has, with an address on the developer's machine.
+fn unset_page_address(member: &Member<'_, '_>, file: &File<'_, '_>) -> Option<String> {
+    let build = member.service.build.as_ref()?;
+    let root = build.package_folder(file.folder);
+    let text = |name: &str| file.folder.mounted_text(&below(&root, name)).unwrap_or_default();
+    let (example, set) = (text(".env.example"), text(".env") + &text(".env.production"));
+    let local = example.lines().filter(|line| line.contains("://localhost")).filter_map(|line| line.split_once('='));
+    let has = |one: &Service<'_>, name: &str| {
+        one.environment.entries.contains_key(name) || one.build.iter().any(|build| build.text.contains(name))
+    };
+    let is_unset = |name: &&str| {
+        !set.contains(*name) && !member.env.contains_key(*name) && !file.all.iter().any(|one| has(one, name))
+    };
+    let mut names = local.map(|(name, _)| name).filter(|name| arguments::is_public(name));
+    names.find(is_unset).filter(|_| !text("package.json").is_empty()).map(str::to_owned)
+}
+
+/// Reports the settings with which own code starts, but not as its Compose project intends.
+fn name_settings(member: &Member<'_, '_>, file: &File<'_, '_>, plan: &mut Plan) {
+    let service = member.service;
+    if let Some(name) = unset_page_address(member, file) {
+        let advice =
+            format!("nothing sets {name}, which is a local address in .env.example; give it to the pages' build");
+        plan.lose(&service.node, &advice);
+    }
+    let caches_settings = |line: &str| line.contains("artisan config:cache") && !line.trim_start().starts_with('#');
+    let is_cached = service.build.iter().any(|build| {
+        build.text.lines().any(caches_settings) && build.stage.as_ref().is_some_and(|it| it.entrypoint.is_empty())
+    });
+    if is_cached && !start_lines(member, file).iter().any(|line| line.contains("config:") || line.contains(".sh")) {
+        let advice =
+            "its Dockerfile runs `config:cache`, so Laravel ignores its variables; run that at the start instead";
+        plan.lose(&service.node, advice);
+    }
+    let is_server = |one: &&Service<'_>| ["mysql", "mariadb", "postgres"].contains(&one.program().0);
+    for (name, (from, value)) in &member.env {
+        if (name.starts_with("DB_") || name.starts_with("DATABASE_"))
+            && template::with_defaults(value) == "sqlite"
+            && let Some(server) = file.all.iter().filter(is_server).find(|one| service.uses(one))
+        {
+            let advice = format!("{name} chooses SQLite, so {} is not used; set the variables for it", server.name);
+            plan.lose(from, &advice);
+        }
+    }
+}
+
 fn name_development(member: &Member<'_, '_>, is_public: bool, file: &File<'_, '_>, plan: &mut Plan) {
     let (service, lines) = (member.service, start_lines(member, file));
     let listens = is_public || service.keys.get("ports").exists() || service.keys.get("expose").exists();
@@ -83,6 +139,8 @@ fn name_development(member: &Member<'_, '_>, is_public: bool, file: &File<'_, '_
             &service.node,
             "its server for development refuses public host names; build the pages and serve those",
         );
+    } else if is_public && has_default_rails_environment(member, &lines) {
+        plan.lose(&service.node, "Rails runs for development here; set RAILS_ENV, and add what production needs");
     } else if let Some(path) = local_settings(service, file).filter(|_| is_public && member.only_serves_files()) {
         plan.lose(&service.node, &format!("{path} sends visitors to their own machine; write a public address there"));
     } else if !lines.iter().take(2).any(|line| development::is_server(line))
@@ -109,6 +167,7 @@ pub(super) fn name(members: &[Member<'_, '_>], hosts: &[Host<'_, '_>], file: &Fi
         let service = member.service;
         if service.is_built() {
             name_development(member, hosts.iter().any(|host| host.service.name == service.name), file, plan);
+            name_settings(member, file, plan);
         } else if !file.folder.is_standalone && local_images::is_missing(service) {
             plan.lose(&service.node, "no registry has its image; give the service a `build`, or the image's full name");
         }

@@ -193,7 +193,7 @@ pub(super) fn generate(members: &mut [Member<'_, '_>], hosts: &[Host<'_, '_>], v
     }
 }
 
-fn alphanumeric() -> Value {
+pub(super) fn alphanumeric() -> Value {
     json!({"generate": true, "format": "alphanumeric", "length": 32})
 }
 

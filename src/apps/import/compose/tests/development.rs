@@ -98,3 +98,24 @@ fn a_command_does_not_reload_and_keeps_its_other_steps() {
         assert_eq!(file["processes"]["web"]["args"], want, "{command}");
     }
 }
+
+#[test]
+fn a_build_for_production_gets_no_arguments_for_development() {
+    let services = "web: {build: {dockerfile: Dockerfile.dev, args: [MIX_ENV=dev, NODE_ENV=development]}}";
+    let (file, _) = repository(services, &[("Dockerfile.dev", "FROM a"), ("Dockerfile", "FROM a\nARG MIX_ENV")]);
+    assert_eq!(file["build"]["env"], json!({"MIX_ENV": "prod"}));
+}
+
+#[test]
+fn a_triple_store_gets_no_public_host() {
+    let services = "web: {build: ., ports: ['80:80']}, db: {image: tenforce/virtuoso, ports: ['8890:8890']}";
+    let db = &repository(services, &[]).0["processes"]["db"];
+    assert!(db.is_object() && db["sites"].is_null() && db["publicPorts"].is_null(), "{db}");
+}
+
+#[test]
+fn web_keeps_a_port_variable_that_is_not_the_port_of_its_host() {
+    let (file, _) = repository("web: {build: ., ports: ['80:3000'], environment: {PORT: 4000}}", &[]);
+    let web = &file["processes"]["web"];
+    assert_eq!(json!([web["port"], web["env"]["PORT"], web["build"]]), json!([3000, "4000", {"context": "."}]));
+}

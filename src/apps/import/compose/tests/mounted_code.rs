@@ -88,3 +88,26 @@ fn a_dockerfile_gets_the_code_that_it_does_not_copy() {
         convert(services, &[files.as_slice(), &[(".dockerignore", "app"), ("app/logo.png", "\0")]].concat());
     assert!(file["build"]["dockerfileInline"].is_null() && !lost.is_empty(), "{file}");
 }
+
+#[test]
+fn a_dockerfile_that_copies_a_part_of_the_code_gets_all_of_it() {
+    for (step, is_added) in [("bin/yarn bin/", true), ("app app", true), ("app app\nCOPY lib lib", false)] {
+        let dockerfile = format!("FROM ruby\nWORKDIR /srv\nCOPY {step}");
+        let files = [("Dockerfile", dockerfile.as_str()), ("app/a.rb", ""), ("lib/b.rb", "")];
+        let (file, _) = convert("web: {build: ., command: rackup, volumes: ['.:/srv']}", &files);
+        assert_eq!(file["build"]["dockerfileInline"].is_string(), is_added, "{step}");
+    }
+}
+
+#[test]
+fn settings_with_which_own_code_does_not_work_are_lost() {
+    let web = |keys: &str| format!("web: {{build: ., ports: ['80:80'], {keys}}}, db: {{image: mysql}}");
+    let plain = ("Dockerfile", "FROM a\nCOPY . .");
+    has(&convert(&web("command: rails s"), &[plain]).1, &["Rails runs for development"]);
+    assert_eq!(convert(&web("command: rails s, environment: [RAILS_ENV=production]"), &[plain]).1, "");
+    has(&convert(&web("depends_on: [db], environment: [DB_CONNECTION=sqlite]"), &[plain]).1, &["chooses SQLite"]);
+    let cached = ("Dockerfile", "FROM a\nRUN php artisan config:cache");
+    has(&convert(&web("command: serve"), &[cached]).1, &["Laravel ignores its variables"]);
+    let pages = [plain, ("package.json", "{}"), (".env.example", "VITE_API=http://localhost:8000")];
+    has(&convert(&web("command: serve"), &pages).1, &["nothing sets VITE_API"]);
+}

@@ -78,12 +78,23 @@ fn is_ignored_by_git(path: &str, folder: &Folder<'_>) -> bool {
     })
 }
 
+/// Whether the image has one of the main folders of the mounted code in its place, and lacks another.
+fn has_only_part(build: &Build, Bind { path, target, .. }: &Bind, folder: &Folder<'_>) -> bool {
+    let main = ["src", "app", "lib"];
+    let is_lacking =
+        |inner: String| !build.has_folder(&inner) && folder.list.is_some_and(|list| !list(&inner).is_empty());
+    main.iter().any(|name| build.has_at(&below(path, name), &format!("{target}/{name}")))
+        && main.iter().any(|name| is_lacking(below(path, name)))
+}
+
 /// Whether the service can get this folder only from an image of its own. `names` are the files in it.
 fn needs_image(service: &Service<'_>, bind: &Bind, names: &[String], all: &[Service<'_>], folder: &Folder<'_>) -> bool {
     let Bind { path, target, is_read_only } = bind;
     let build = service.build.as_ref();
     let is_data = !is_read_only && (is_for_data(path) || is_for_data(target));
-    let is_copied = build.is_some_and(|build| build.has_folder(path) || build.has_at(path, target));
+    let is_copied = build.is_some_and(|build| {
+        build.has_at(path, target) || (build.has_folder(path) && !has_only_part(build, bind, folder))
+    });
     if is_copied || is_data || DEPENDENCIES.contains(&last_part(target)) || is_ignored_by_git(path, folder) {
         return false;
     }

@@ -189,7 +189,9 @@ pub(super) fn replace_keys(members: &mut [Member<'_, '_>], folder: &Folder<'_>, 
                     "{path} shows a signing key, so {name} overrides it with a random value; if your data or another \
                      app needs the old one, set the config var {stored}"
                 ));
-                let new = variables.declare(stored, entry);
+                // Compose reads `.env` too, so its key may be a required config var already.
+                let is_open = variables.is_open(stored);
+                let new = if is_open { variables.generate(stored, entry) } else { variables.declare(stored, entry) };
                 member.env.entry(name).or_insert_with(|| (from, String::new())).1 = new;
             }
         }

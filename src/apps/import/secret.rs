@@ -23,7 +23,7 @@ const AMOUNTS: &str = "BUDGET BYTES COST COUNT DAYS EXPIRES HOURS INTERVAL ITERA
 /// The ends of names whose values are secret, however short or plain they are.
 const SECRET_ENDS: [&str; 8] = ["PASSWORD", "PASSWD", "PASSCODE", "_PASS", "_PWD", "SECRET", "PEPPER", "MNEMONIC"];
 
-/// The same for keys, unless the value only says where the key is.
+/// The ends of the names of keys, which are secret unless the value only says where the key is.
 const KEY_ENDS: [&str; 6] = ["SECRET_KEY", "SECRETKEY", "KEY_BASE", "SIGNING_KEY", "JWT_KEY", "APP_KEY"];
 
 /// The ends of the keys of a connection string that have its secret.
@@ -40,8 +40,23 @@ const HASHES: [&str; 8] = ["$2a$", "$2b$", "$2y$", "$apr1$", "$argon2", "$pbkdf2
 static REFERENCE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"://(?:[^\s/@:]*:)?\$(?:\w+|\{\w+\}|\(\w+\))@").expect("it is valid"));
 
+/// An incoming webhook of Slack, Discord or Teams. Whoever has its address can post.
+#[expect(clippy::expect_used, reason = "a constant, which the tests use")]
+static WEBHOOK: LazyLock<Regex> = LazyLock::new(|| {
+    let forms = [
+        r"hooks\.slack\.com/(?:services|workflows|triggers)/\w+/\w+/\w",
+        r"(?:\w+\.)?discord(?:app)?\.com/api/(?:v\d+/)?webhooks/\d+/[\w-]",
+        r"[\w.-]+\.office(?:365)?\.com/webhook(?:b2)?/\w",
+        r"[\w.-]+\.(?:logic\.azure|api\.powerplatform)\.com\S*[?&]sig=[\w-]",
+    ];
+    Regex::new(&format!("://(?:{})", forms.join("|"))).expect("it is valid")
+});
+
 /// Whether a variable is a secret by its name or by its value.
 pub(super) fn is_secret(name: &str, value: &str) -> bool {
+    if WEBHOOK.is_match(value) {
+        return true;
+    }
     let upper = name.to_ascii_uppercase();
     let words = words(name);
     let spelt = words.join("_");
@@ -166,7 +181,7 @@ impl Secrets {
     pub(super) fn add(&mut self, name: &str, value: &str) {
         // A password such as `postgres` is also a word of harmless commands and advice.
         let is_word = |text: &str| text.bytes().all(|byte| byte.is_ascii_lowercase() || b"_-".contains(&byte));
-        let name = if has_secret_end(name) { "SECRET" } else { name };
+        let name = if has_secret_end(name) || WEBHOOK.is_match(value) { "SECRET" } else { name };
         let passwords = secret_options(value).chain(login_passwords(name, value));
         let parts = variables::secrets(name, value).into_iter().chain(passwords);
         for part in parts.filter(|part| part.len() >= SHORTEST && !is_word(part)) {

@@ -166,7 +166,7 @@ impl Build {
         self.dockerfile.is_empty()
     }
 
-    /// The same with more steps at its end, in its own context or in a folder that has that. None if the Dockerfile
+    /// This build with more steps at its end, in its own context or in a folder that has that. None if the Dockerfile
     /// cannot be rewritten for that folder, or becomes too long.
     pub(super) fn extended(self, context: String, steps: &str, folder: &Folder<'_>) -> Option<Self> {
         let way = inside(&context, &self.context)?;

@@ -201,7 +201,7 @@ pub(super) fn stages(text: &str, arguments: &BTreeMap<String, String>) -> Vec<St
     done
 }
 
-/// The same Dockerfile for a larger context, in which its own is `folder`. None if a step reads the context in a form
+/// Rewrites a Dockerfile for a larger context, in which its own is `folder`. None if a step reads the context in a form
 /// that this does not rewrite.
 pub(super) fn with_sources_in(text: &str, folder: &str) -> Option<String> {
     let is_bind = |flag: &str| flag.starts_with("--mount=") && (flag.contains("bind") || !flag.contains("type="));

@@ -115,3 +115,17 @@ fn a_mounted_file_that_is_no_text_does_not_become_an_empty_volume() {
     let imported = of_bytes(&request(), &[("compose.yaml", compose), ("tool", b"\x7fELF\0")]).unwrap();
     assert!(!imported.text.contains("volumes") && !imported.summary.unwrap().whole, "{}", imported.text);
 }
+
+#[test]
+fn the_address_of_an_incoming_webhook_is_secret_under_any_name() {
+    for (address, is_copied) in [
+        ("hooks.slack.com/services/T0/B0/abcdef", false),
+        ("discord.com/api/webhooks/12/abcdef", false),
+        ("shop.webhook.office.com/webhookb2/abcdef", false),
+        ("prod-1.westus.logic.azure.com/workflows/a?sig=abcdef", false),
+        ("discord.com/invite/abcdef", true),
+    ] {
+        let env = env_of("env_file: .env", &[(".env", &format!("CHAT=https://{address}"))]);
+        assert_eq!(env.to_string().contains("abcdef"), is_copied, "{address}: {env}");
+    }
+}

@@ -138,7 +138,7 @@ pub(super) fn lost_rules(service: &Service<'_>, proxies: &Proxies<'_, '_>, is_te
         return None;
     }
     let missing = proxies.placed(service).into_iter().find(|one| !one.target.is_empty() && hides_settings(one))?;
-    Some(format!("the settings that this proxy has at {} are not in this folder", missing.target))
+    Some(format!("the settings that this proxy has at {} are not among the imported files", missing.target))
 }
 
 /// Whether settings that the folder does not have may lie there.

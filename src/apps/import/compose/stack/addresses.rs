@@ -16,9 +16,9 @@ const LOCAL_HOSTS: [&str; 2] = ["localhost", "127.0.0.1"];
 const FOR_BROWSERS: [&str; 3] = ["VITE_", "REACT_APP_", "VUE_APP_"];
 /// With one of these words in its name, a variable has an address that visitors get.
 const FOR_VISITORS: &str = "PUBLIC EXTERNAL VITE REACT VUE BROWSER";
-/// The same for an image's own address.
+/// With one of these words in its name, a variable has an image's own address.
 const OWN: &str = "BASE APP ROOT SITE ORIGIN ORIGINS FRONTEND NEXTAUTH CALLBACK REDIRECT";
-/// The same for the origins whose pages may call the app.
+/// With one of these words in its name, a variable has the origins whose pages may call the app.
 const ORIGINS: &str = "CORS ORIGINS";
 
 fn has_word(name: &str, words: &str) -> bool {

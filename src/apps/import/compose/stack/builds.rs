@@ -64,14 +64,16 @@ pub(super) fn name_procfile(members: &[Member<'_, '_>], file: &File<'_, '_>, pla
     }
     let build = members.iter().filter(|member| member.has_app_image).find_map(|member| member.service.build.as_ref());
     let Some(path) = build.map(|build| build.path("Procfile")).filter(|path| file.folder.is_file(path)) else { return };
-    let (from, cure) = (file.top.get("services"), "delete it if it is stale");
+    let (from, remedy) = (file.top.get("services"), "delete it if it is stale");
     let Ok(read) = procfile::parse(&file.folder.bytes(&path).unwrap_or_default()) else {
-        return plan.lose(&from, &format!("a build also reads {path}, which is not valid; fix it, or {cure}"));
+        return plan.lose(&from, &format!("a build also reads {path}, which is not valid; fix it, or {remedy}"));
     };
     let added = read.processes.into_keys().filter(|name| members.iter().all(|member| member.process != *name));
     match Vec::from_iter(added).join(", ").as_str() {
-        "" => from.remark(&format!("a build also reads {path}, whose commands replace that of the image; {cure}")),
-        names => plan.lose(&from, &format!("a build also reads {path}, which adds {names} to these services; {cure}")),
+        "" => from.remark(&format!("a build also reads {path}, whose commands replace that of the image; {remedy}")),
+        names => {
+            plan.lose(&from, &format!("a build also reads {path}, which adds {names} to these services; {remedy}"))
+        }
     }
 }
 

@@ -4,6 +4,7 @@ mod code;
 mod declared;
 mod dependencies;
 mod image;
+mod served;
 mod source;
 mod sqlite;
 mod uploads;
@@ -18,7 +19,7 @@ pub(super) use self::code::share_written;
 pub(super) use self::declared::add_declared;
 pub(super) use self::dependencies::name_unready;
 pub(in crate::import::compose) use self::image::copy_into_images;
-pub(super) use self::image::hides_env;
+pub(super) use self::image::{hides_env, name_copied_env};
 pub(super) use self::source::is_socket;
 pub(super) use self::uploads::{add_uploads, serve_uploads};
 use super::super::service::Service;
@@ -27,8 +28,8 @@ use super::variables::Variables;
 use super::{File, databases, template};
 use crate::import::{Folder, Node, Plan, Volume};
 
-const NEVER_FILLED: &str = "this folder is not here and no process writes to it, so its volume stays empty; bring its \
-                            files here and import again";
+const NEVER_FILLED: &str = "the mounted folder was not imported and no process writes to it, so its volume stays \
+                            empty; import again with its files";
 
 /// The templates of the files that a template brings along, by the source that mounts them.
 pub(super) type Provided = BTreeMap<String, String>;
@@ -165,7 +166,7 @@ pub(super) fn read<'a>(
             (Some(written), Some(content)) => {
                 vec![(written.target, Kind::File { text: template::literal(&content), path: None })]
             }
-            (Some(written), None) => sources.resolve(&written),
+            (Some(written), None) => sources.resolve(&from, &written),
         };
         from.take();
         for (target, kind) in found {

@@ -59,7 +59,7 @@ impl<'s, 'a> Member<'s, 'a> {
         let named = Vec::from_iter(named.filter_map(|path| folder.path(path)));
         for mount in if self.service.is_proxy() { Vec::new() } else { self.mounts.clone() } {
             let Kind::Code(source) = &mount.kind else { continue };
-            let Some(path) = folder.path(&format!("{source}/.env")).filter(|path| !named.contains(path)) else {
+            let Some(path) = folder.path(&format!("{source}/.env")) else {
                 continue;
             };
             let is_ignored = |list: Option<String>| {
@@ -69,7 +69,10 @@ impl<'s, 'a> Member<'s, 'a> {
             let lists = [".gitignore", ".dockerignore"].map(|list| folder.path(&format!("{source}/{list}")));
             let is_left_out = mounts::hides_env(self.service, &mount.target)
                 || lists.into_iter().chain([Some(".gitignore".to_owned())]).any(is_ignored);
-            if folder.exists(&path) && !(folder.is_file(&path) && is_left_out) {
+            if !is_left_out {
+                mounts::name_copied_env(self.service, &mount, &path, folder);
+            }
+            if named.contains(&path) || (folder.exists(&path) && !(folder.is_file(&path) && is_left_out)) {
                 continue;
             }
             let read = Scope::default().read(folder, &path, &mount.from.get("format"));
@@ -102,10 +105,10 @@ impl<'s, 'a> Member<'s, 'a> {
         let read = path.and_then(|path| scope.read(file.folder, &path, &from.get("format")));
         let Some(EnvFile { variables: entries, example }) = read else {
             if is_optional {
-                return from.needless("the file is optional, and is not in this folder");
+                return from.needless("the file is optional, and is not among the imported files");
             }
             return from.leave(
-                "neither the file nor an example of it is in this folder; bring it here and import again, or add \
+                "neither the file nor an example of it is among the imported files; import again with it, or add \
                  `NAME: ${NAME}` to the process's `env` for each of its variables, and set those config vars",
             );
         };

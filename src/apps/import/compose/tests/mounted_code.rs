@@ -2,19 +2,23 @@
 
 use serde_json::{Value, json};
 
-use crate::import::Request;
 use crate::import::folder::relative;
-use crate::import::tests::{has, request, with};
+use crate::import::tests::{has, lines, request, with};
+use crate::import::{Imported, Request};
 
 const PACKAGE: (&str, &str) = ("app/package.json", r#"{"dependencies": {"express": "5"}}"#);
 
-/// The file, and what is lost.
-fn convert(services: &str, files: &[(&str, &str)]) -> (Value, String) {
+fn imported(services: &str, files: &[(&str, &str)]) -> Imported {
     let text = format!("services: {{{services}}}");
     let list =
         |folder: &str| Vec::from_iter(files.iter().filter_map(|(path, _)| Some(relative(folder, path)?.to_owned())));
     let request = Request { list: Some(&list), ..request() };
-    let imported = with(&request, &[&[("compose.yaml", text.as_str())], files].concat()).unwrap();
+    with(&request, &[&[("compose.yaml", text.as_str())], files].concat()).unwrap()
+}
+
+/// The file, and what is lost.
+fn convert(services: &str, files: &[(&str, &str)]) -> (Value, String) {
+    let imported = imported(services, files);
     (bko_base::document::parse_value(&imported.text).unwrap(), imported.summary.unwrap().unsupported.join("\n"))
 }
 
@@ -68,7 +72,58 @@ fn a_served_folder_lacks_secrets() {
     let nginx = "web: {image: nginx, ports: ['80:80'], volumes: ['.:/usr/share/nginx/html:ro']}";
     let (file, lost) = convert(nginx, &[("index.html", ""), ("logo.png", "\0")]);
     assert_eq!(lost, "");
-    has(file["build"]["dockerfileInline"].as_str().unwrap(), &["FROM nginx\n", "=**/.git ", "=**/.env* ", "=shpyrd"]);
+    let text = file["build"]["dockerfileInline"].as_str().unwrap();
+    has(text, &["FROM nginx\n", "=**/.git ", "=**/.env* ", "=**/shpyrd.y*ml "]);
+}
+
+#[test]
+fn a_document_root_gets_no_private_file_as_files() {
+    let nginx = "web: {image: nginx, ports: ['80:80'], volumes: ['./site:/usr/share/nginx/html:ro']}";
+    let names = ["index.html", ".well-known/a.txt", ".env", ".git/HEAD", ".npmrc", "a.php", "compose.yml", "tls.key"];
+    let paths = names.map(|name| format!("site/{name}"));
+    let files = Vec::from_iter(paths.iter().map(|path| (path.as_str(), "text")));
+    let (file, lost) = convert(nginx, &files);
+    let sources = Vec::from_iter(file["processes"]["web"]["files"].as_array().unwrap().iter().map(|it| &it["source"]));
+    assert_eq!(sources, ["site/.well-known/a.txt", "site/index.html"]);
+    assert_eq!(lost, "");
+    has(&lines(&imported(nginx, &files)), &["left out: .env, .npmrc, a.php, compose.yml, tls.key"]);
+}
+
+#[test]
+fn no_mount_gets_the_files_of_git() {
+    let files = [("conf/a.txt", "a"), ("conf/.git/HEAD", "a"), (".git/HEAD", "a")];
+    let (file, lost) = convert("job: {image: job, volumes: ['./conf:/conf:ro', './.git:/repo:ro']}", &files);
+    assert_eq!(file["processes"]["job"]["files"], json!([{"path": "/conf/a.txt", "source": "conf/a.txt"}]));
+    has(&lost, &["`.git` is never deployed"]);
+}
+
+#[test]
+fn the_image_of_a_server_lacks_keys_and_has_php_only_if_it_runs_it() {
+    let nginx = "web: {image: nginx, ports: ['80:80'], \
+                 volumes: ['./site:/var/www:ro', './a.conf:/etc/nginx/conf.d/a.conf:ro']}";
+    let site = [("site/a.png", "\0"), ("site/a.php", ""), ("site/DUMP.SQL", ""), ("site/tls.key", "")];
+    for (settings, is_static, named) in [
+        ("server { listen 80; }", true, "left out: DUMP.SQL, a.php, tls.key"),
+        ("server { listen 80; location / { fastcgi_pass php:9000; } }", false, "left out: tls.key"),
+    ] {
+        let result = imported(nginx, &[site.as_slice(), &[("a.conf", settings)]].concat());
+        has(&result.text, &["--exclude=**/*.key"]);
+        for flag in ["--exclude=**/*.php", "--exclude=**/*.sqlite*", "--exclude=DUMP.SQL"] {
+            assert_eq!(result.text.contains(flag), is_static, "{flag}: {}", result.text);
+        }
+        has(&lines(&result), &[named]);
+    }
+}
+
+#[test]
+fn an_env_file_that_brings_a_secret_into_the_image_is_named() {
+    let bot = "bot: {image: 'node:22', command: node bot.js, volumes: ['./app:/app']}";
+    for (text, ignored, is_named) in
+        [("API_SECRET=s3cr3t", "", true), ("API_SECRET=s3cr3t", ".env", false), ("A=b", "", false)]
+    {
+        let notes = lines(&imported(bot, &[PACKAGE, ("app/.env", text), (".gitignore", ignored)]));
+        assert_eq!(notes.contains("app/.env seems to contain a secret"), is_named, "{notes}");
+    }
 }
 
 #[test]

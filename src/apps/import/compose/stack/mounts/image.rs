@@ -8,9 +8,11 @@ use super::super::super::local_images;
 use super::super::super::service::{Origin, Service};
 use super::super::super::volumes::DEPENDENCIES;
 use super::super::databases;
-use super::code::{is_for_data, is_project};
+use super::super::member::Mount;
+use super::code::{is_added, is_for_data, is_project};
 use super::source::{LARGEST_FILE, MOST_FILES, is_in, last_part};
-use super::{normalized, split, uploads};
+use super::{normalized, served, split, uploads};
+use crate::import::secret::is_secret;
 use crate::import::{Folder, Node};
 
 /// The words in the names of images that run the code which they are given.
@@ -18,8 +20,6 @@ const RUNTIMES: &str = "node nodejs bun deno php frankenphp laravel composer pyt
                         maven gradle openjdk temurin";
 /// The flags of `COPY` for the files that no image gets.
 const NEVER_COPIED: &str = "--exclude=**/.git";
-/// A folder that is served also lacks these.
-const NEVER_SERVED: &str = "--exclude=**/.env* --exclude=**/*.env --exclude=shpyrd.y*ml --exclude=**/*compose*.y*ml";
 const KEYS: [&str; 5] = [".key", ".pem", ".p12", ".pfx", ".jks"];
 
 /// A mounted folder of the repository.
@@ -88,14 +88,22 @@ fn has_only_part(build: &Build, Bind { path, target, .. }: &Bind, folder: &Folde
 }
 
 /// Whether the service can get this folder only from an image of its own. `names` are the files in it.
-fn needs_image(service: &Service<'_>, bind: &Bind, names: &[String], all: &[Service<'_>], folder: &Folder<'_>) -> bool {
+fn needs_image(
+    service: &Service<'_>,
+    bind: &Bind,
+    names: &[String],
+    all: &[Service<'_>],
+    folder: &Folder<'_>,
+    dotenv: &Dotenv,
+) -> bool {
     let Bind { path, target, is_read_only } = bind;
     let build = service.build.as_ref();
     let is_data = !is_read_only && (is_for_data(path) || is_for_data(target));
     let is_copied = build.is_some_and(|build| {
         build.has_at(path, target) || (build.has_folder(path) && !has_only_part(build, bind, folder))
     });
-    if is_copied || is_data || DEPENDENCIES.contains(&last_part(target)) || is_ignored_by_git(path, folder) {
+    let is_undeployed = served::is_in_git(path) || is_ignored_by_git(path, folder);
+    if is_copied || is_data || DEPENDENCIES.contains(&last_part(target)) || is_undeployed {
         return false;
     }
     let is_large = || {
@@ -120,7 +128,10 @@ fn needs_image(service: &Service<'_>, bind: &Bind, names: &[String], all: &[Serv
     };
     let may_share = service.is_proxy() || (build.is_none() && (*is_read_only || last_part(path).contains("migrat")));
     let is_read = *is_read_only || is_web_server(service) || last_part(path).contains("migrat");
-    let has_keys = !is_project && names.iter().any(|name| KEYS.iter().any(|end| name.ends_with(end)));
+    // The copy of a document root leaves its keys out, and any other folder is mounted for them.
+    let has_keys = !is_project
+        && !served::is_document_root(service, path, target, folder, dotenv)
+        && names.iter().any(|name| KEYS.iter().any(|end| name.ends_with(end)));
     // A mount would hide the image's own settings for a proxy, and a copy does not.
     let is_settings = service.is_proxy() && is_in(target, "/etc");
     let is_log = is_in(target, "/var/log");
@@ -147,14 +158,31 @@ fn is_ignored_by_docker(context: &str, way: &str, names: &[String], folder: &Fol
     own.iter().filter(|name| rules.ignore(&below(way, name))).count() * 2 > own.len()
 }
 
+/// The flags of `COPY` that leave out the private files of a served folder, which has the files `names`.
+fn exclusions(service: &Service<'_>, names: &[String], folder: &Folder<'_>, dotenv: &Dotenv) -> String {
+    let mut patterns = served::private_patterns(service, folder, dotenv);
+    // `COPY` tells upper from lower case, so a file such as `DUMP.SQL` needs a pattern of its own.
+    let (rules, private) = (Rules::parse(&patterns.join("\n")), served::private_files(&patterns, names));
+    let missed = private.iter().filter(|name| rules.as_ref().is_some_and(|rules| !rules.ignore(name)));
+    let is_literal = |letter: char| letter.is_alphanumeric() || "/._-".contains(letter);
+    patterns.extend(missed.map(|name| name.replace(|letter: char| !is_literal(letter), "?")));
+    format!("--exclude={}", patterns.join(" --exclude="))
+}
+
 /// The steps that copy a folder, which is at `way` in the context. The process can write to it if the mount let it.
-fn steps(service: &Service<'_>, bind: &Bind, way: &str, folder: &Folder<'_>, dotenv: &Dotenv) -> String {
+fn steps(
+    service: &Service<'_>,
+    bind: &Bind,
+    names: &[String],
+    way: &str,
+    folder: &Folder<'_>,
+    dotenv: &Dotenv,
+) -> String {
     let (target, (program, tag)) = (&bind.target, service.program());
-    let has_index = ["index.php", "index.html"].iter().any(|name| folder.is_file(&below(&bind.path, name)));
-    let is_site = has_index && !folder.is_file(&below(&bind.path, "package.json"));
-    let is_apache_root = !service.is_built() && tag.contains("apache") && target == "/var/www/html";
-    let is_served = is_web_server(service) || is_site || is_apache_root;
-    let excluded = if is_served { format!("{NEVER_COPIED} {NEVER_SERVED}") } else { NEVER_COPIED.to_owned() };
+    let is_site = served::has_index(&bind.path, folder) && !folder.is_file(&below(&bind.path, "package.json"));
+    let is_served =
+        is_web_server(service) || is_site || served::is_document_root(service, &bind.path, target, folder, dotenv);
+    let excluded = if is_served { exclusions(service, names, folder, dotenv) } else { NEVER_COPIED.to_owned() };
     let copy = |flag: &str| format!("COPY {flag}{excluded} {way} {target}\n");
     let of_image = service.build.as_ref().and_then(|build| build.stage.as_ref()?.user.clone());
     let user = setting(service, "user", dotenv).or(of_image);
@@ -187,7 +215,7 @@ fn with_folders(service: &Service<'_>, all: &[Service<'_>], folder: &Folder<'_>,
     let list = folder.list.filter(|_| can_extend && !is_server)?;
     let binds = service.keys.get("volumes").items().into_iter().filter_map(|from| bind(&from, folder, dotenv));
     let mut binds = Vec::from_iter(binds.map(|bind| (list(&bind.path), bind)));
-    binds.retain(|(names, bind)| !names.is_empty() && needs_image(service, bind, names, all, folder));
+    binds.retain(|(names, bind)| !names.is_empty() && needs_image(service, bind, names, all, folder, dotenv));
     // An inner mount covers an outer one.
     binds.sort_by_key(|(_, bind)| bind.target.len());
     let first = &binds.first()?.1.path;
@@ -199,7 +227,7 @@ fn with_folders(service: &Service<'_>, all: &[Service<'_>], folder: &Folder<'_>,
         if is_ignored_by_docker(&context, way, names, folder) {
             return None;
         }
-        added += &steps(service, bind, way, folder, dotenv);
+        added += &steps(service, bind, names, way, folder, dotenv);
     }
     if let Some(working_dir) = setting(service, "working_dir", dotenv) {
         added.extend(["WORKDIR ", working_dir.as_str(), "\n"]);
@@ -231,5 +259,23 @@ pub(in crate::import::compose) fn copy_into_images(all: &mut [Service<'_>], fold
 /// Whether the steps for this mount leave out its `.env`.
 pub(in crate::import::compose::stack) fn hides_env(service: &Service<'_>, target: &str) -> bool {
     let mut lines = service.build.iter().flat_map(|build| build.text.lines());
-    lines.any(|line| line.contains(NEVER_SERVED) && line.ends_with(&format!(" {target}")))
+    lines.any(|line| line.contains(" --exclude=**/.env* ") && line.ends_with(&format!(" {target}")))
+}
+
+/// Remarks on the env file at `path` if it has a secret and the generated `COPY` of this mount takes it along.
+pub(in crate::import::compose::stack) fn name_copied_env(
+    service: &Service<'_>,
+    mount: &Mount<'_>,
+    path: &str,
+    folder: &Folder<'_>,
+) {
+    let text = folder.mounted_text(path).unwrap_or_default();
+    let mut pairs = text.lines().filter(|line| !line.trim().starts_with('#')).filter_map(|line| line.split_once('='));
+    let has_secret = pairs.any(|(name, value)| is_secret(name.trim(), value.trim().trim_matches(['"', '\''])));
+    if has_secret && service.build.as_ref().is_some_and(|build| is_added(build, &mount.target)) {
+        mount.from.remark(&format!(
+            "{path} seems to contain a secret, and is copied into the image; add it to .gitignore and import again \
+             to get config vars instead"
+        ));
+    }
 }

@@ -3,16 +3,16 @@
 use bko_apps_core::validate::LONGEST_VARIABLE;
 
 use super::super::super::service::Service;
-use super::super::super::volumes;
+use super::super::super::{build, volumes};
 use super::super::process::NODE;
 use super::super::variables::Variables;
 use super::super::{File, databases, secrets, template};
 use super::code::Served;
-use super::{Kind, Provided, Written, code, image, is_path};
+use super::{Kind, Provided, Written, code, image, is_path, served};
 use crate::import::{Folder, Node};
 
 pub(super) const NO_TEXT: &str =
-    "this is not a text file of up to 256 KiB in this folder; add it to the process's `files`, or to an image";
+    "the import has no such text file of up to 256 KiB; add it to the process's `files`, or to an image";
 pub(super) const LARGEST_FILE: usize = 256 << 10;
 /// The most files that one mounted folder may have.
 pub(super) const MOST_FILES: usize = 50;
@@ -54,7 +54,7 @@ pub(super) struct Sources<'r, 'a> {
 
 impl Sources<'_, '_> {
     /// What appears in the process, by its path.
-    pub(super) fn resolve(&self, written: &Written) -> Vec<(String, Kind)> {
+    pub(super) fn resolve(&self, from: &Node<'_>, written: &Written) -> Vec<(String, Kind)> {
         let Written { source, target, .. } = written;
         let kind = if ["/etc/localtime", "/etc/timezone"].contains(&target.as_str()) && self.file(source).is_none() {
             Kind::Needless("a process has the time zone of its image; set TZ in its `env` for another")
@@ -65,7 +65,12 @@ impl Sources<'_, '_> {
         } else if source == "/" || SYSTEM.iter().any(|folder| is_in(source, folder)) {
             Kind::Lost(format!("this part of the node is not mounted, because {NODE}"))
         } else if let Some(kind) = code::kind(self.service, self.folder, written) {
+            if image::hides_env(self.service, target) {
+                served::name_left_out(from, &self.private_files(&self.below(source)));
+            }
             kind
+        } else if is_path(source) && served::is_in_git(source) {
+            Kind::Lost("`.git` is never deployed; pass what the process needs from it in a variable".into())
         } else if !is_path(source) {
             self.volume(written)
         } else if let Some(file) = self.file(source) {
@@ -73,7 +78,7 @@ impl Sources<'_, '_> {
         } else if self.folder.path(source).is_some_and(|path| self.folder.is_file(&path)) {
             Kind::Lost(NO_TEXT.into())
         } else {
-            return self.folder(written);
+            return self.folder(from, written);
         };
         vec![(target.clone(), kind)]
     }
@@ -116,9 +121,15 @@ impl Sources<'_, '_> {
             names.extend(list(&path));
         }
         names.retain(|name| ![".gitkeep", ".gitignore", ".keep", ".DS_Store"].contains(&last_part(name)));
+        names.retain(|name| !served::is_in_git(name));
         names.sort();
         names.dedup();
         names
+    }
+
+    /// The files among `names` that this service must not serve.
+    fn private_files(&self, names: &[String]) -> Vec<String> {
+        served::private_files(&served::private_patterns(self.service, self.folder, self.file.dotenv), names)
     }
 
     /// Whether a pulled image expects its code or its pages in this folder, and no other service may fill it.
@@ -135,7 +146,7 @@ impl Sources<'_, '_> {
     }
 
     /// A folder of a few text files is mounted as those files, and one that is written to becomes a volume.
-    fn folder(&self, written: &Written) -> Vec<(String, Kind)> {
+    fn folder(&self, from: &Node<'_>, written: &Written) -> Vec<(String, Kind)> {
         let Written { source, target, is_read_only, .. } = written;
         let lost = |advice: &str| vec![(target.clone(), Kind::Lost(advice.to_owned()))];
         let names = self.below(source);
@@ -149,7 +160,7 @@ impl Sources<'_, '_> {
             }
         }
         if names.is_empty() && !self.is_coolify && self.is_for_code(written) {
-            return lost("this folder has no files here; commit them, or build them in a Dockerfile");
+            return lost("the mounted folder has no files here; commit them, or build them in a Dockerfile");
         }
         let has_extension = |path: &str| {
             last_part(path).rsplit_once('.').is_some_and(|(stem, end)| !stem.is_empty() && !["", "d"].contains(&end))
@@ -172,14 +183,18 @@ impl Sources<'_, '_> {
             return [(target.clone(), self.volume(written))].into_iter().chain(left).collect();
         }
         if names.is_empty() && *is_read_only && !source.starts_with('.') {
-            return lost("this folder of the host does not exist here; mount a volume, and copy its files into that");
+            return lost("the host's folder does not exist here; mount a volume, and copy its files into that");
         }
         // Dokploy keeps a template's folders in `../files`.
         if names.is_empty() && is_in(source, "..") && !is_in(source, "../files") && self.folder.path(source).is_none() {
             let advice =
-                "this folder is outside the current one, so its files are not read; run `app init --from` there";
+                "the mounted folder is outside the current one, so its files are not read; run `app init --from` there";
             return vec![(target.clone(), self.volume(written)), (String::new(), Kind::Lost(advice.into()))];
         }
+        let is_served = build::locate(self.folder, source)
+            .is_some_and(|path| served::is_document_root(self.service, &path, target, self.folder, self.file.dotenv));
+        let private = if is_served { self.private_files(&names) } else { Vec::new() };
+        let names = Vec::from_iter(names.into_iter().filter(|name| private.binary_search(name).is_err()));
         let file = |name: &String| Some((format!("{target}/{name}"), self.file(&format!("{source}/{name}"))?));
         let files = (names.len() <= MOST_FILES).then(|| names.iter().map(file).collect::<Option<Vec<_>>>()).flatten();
         let Some(files) = files else {
@@ -193,13 +208,16 @@ impl Sources<'_, '_> {
                 return vec![(target.clone(), kind)];
             }
             let dockerfile = if self.service.is_built() { "its Dockerfile" } else { "a Dockerfile FROM its image" };
+            let except =
+                private.first().map(|name| format!(", but leave out private files such as {name}")).unwrap_or_default();
             let advice = format!(
                 "this folder has more than {MOST_FILES} files, or one that is large or no text; copy them into an \
-                 image or a volume, such as with `COPY {source} {target}` in {dockerfile}"
+                 image or a volume, such as with `COPY {source} {target}` in {dockerfile}{except}"
             );
             let volume = (!is_read_only).then(|| (target.clone(), self.volume(written)));
             return volume.into_iter().chain([(String::new(), Kind::Lost(advice))]).collect();
         };
+        served::name_left_out(from, &private);
         let needs_volume = files.is_empty() || !(*is_read_only || target.starts_with("/docker-entrypoint"));
         needs_volume.then(|| (target.clone(), self.volume(written))).into_iter().chain(files).collect()
     }

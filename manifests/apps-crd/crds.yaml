@@ -1697,6 +1697,11 @@ spec:
                         description: "How many cannot start."
                         format: "int32"
                         type: "integer"
+                      keptRelease:
+                        description: "The later release whose image it runs instead of that of `targetRelease`, because it writes to a volume."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
                       ready:
                         description: "How many are ready."
                         format: "int32"
@@ -1886,6 +1891,40 @@ spec:
                     - "phase"
                     - "release"
                   type: "object"
+                requests:
+                  description: "The results of the last 20 requests that have ended, the newest first."
+                  items:
+                    description: "How a request has ended."
+                    properties:
+                      instances:
+                        additionalProperties:
+                          format: "int32"
+                          type: "integer"
+                        description: "How many instances each process type was to have, without the types whose instances could not start."
+                        type: "object"
+                      latestBuild:
+                        description: "The App's latest build at that time."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
+                      latestRelease:
+                        description: "Its latest release."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
+                      message:
+                        description: "The same for people."
+                        type: "string"
+                      reason:
+                        description: "Why it has failed, in one word. Absent if it has succeeded."
+                        type: "string"
+                      request:
+                        description: "The annotation `shpyrd.io/request`."
+                        type: "string"
+                    required:
+                      - "request"
+                    type: "object"
+                  type: "array"
                 restored:
                   description: "Present from a restore until the app may run again."
                   properties:
@@ -1898,6 +1937,11 @@ spec:
                       description: "A hash of the App's request for an image, from when the image of the live release was found to be gone."
                       type: "string"
                   type: "object"
+                returnedTo:
+                  description: "The release whose settings the App has got since its latest release, after a failed change or a rollback."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
                 rollback:
                   description: "The answer to the annotation `shpyrd.io/rollback-to`."
                   properties:
@@ -2120,6 +2164,9 @@ spec:
                       name:
                         description: "What `recovery.backup` takes."
                         type: "string"
+                      ofDeleted:
+                        description: "Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it."
+                        type: "boolean"
                       phase:
                         description: "`Running`, `Proved`, `Unproved` or `Failed`."
                         type: "string"
@@ -5479,6 +5526,9 @@ spec:
                       name:
                         description: "What `recovery.backup` takes."
                         type: "string"
+                      ofDeleted:
+                        description: "Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it."
+                        type: "boolean"
                       phase:
                         description: "`Running`, `Proved`, `Unproved` or `Failed`."
                         type: "string"
@@ -5556,6 +5606,9 @@ spec:
                           name:
                             description: "What `recovery.backup` takes."
                             type: "string"
+                          ofDeleted:
+                            description: "Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it."
+                            type: "boolean"
                           phase:
                             description: "`Running`, `Proved`, `Unproved` or `Failed`."
                             type: "string"
@@ -5786,6 +5839,9 @@ spec:
                       name:
                         description: "What `recovery.backup` takes."
                         type: "string"
+                      ofDeleted:
+                        description: "Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it."
+                        type: "boolean"
                       phase:
                         description: "`Running`, `Proved`, `Unproved` or `Failed`."
                         type: "string"
@@ -6043,6 +6099,9 @@ spec:
                       name:
                         description: "What `recovery.backup` takes."
                         type: "string"
+                      ofDeleted:
+                        description: "Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it."
+                        type: "boolean"
                       phase:
                         description: "`Running`, `Proved`, `Unproved` or `Failed`."
                         type: "string"
@@ -6303,6 +6362,9 @@ spec:
                       name:
                         description: "What `recovery.backup` takes."
                         type: "string"
+                      ofDeleted:
+                        description: "Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it."
+                        type: "boolean"
                       phase:
                         description: "`Running`, `Proved`, `Unproved` or `Failed`."
                         type: "string"

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
-use bko_api::{Host, Outcome, Part, Problem, Reason, Running};
+use bko_api::{Host, LogKeeper, LogKeeperSlot, Outcome, Part, Problem, Reason, Running};
 use bko_base::dns;
 use bko_engine::cli::exit::Failure;
 use bko_farm_core::api::BuildProject;
@@ -45,6 +45,7 @@ struct Cluster {
     /// Until the cache is filled the API server is asked, whose refusal says why.
     is_filled: AtomicBool,
     insight: Option<Insight>,
+    log_keeper: LogKeeperSlot,
 }
 
 fn start(host: Host<'_>) -> anyhow::Result<Running> {
@@ -60,6 +61,7 @@ fn start(host: Host<'_>) -> anyhow::Result<Running> {
         settings: Settings { namespace, ..Settings::from(&config) },
         projects: Cache::new(watches::Source::of::<BuildProject>()),
         is_filled: AtomicBool::new(false),
+        log_keeper: host.log_keeper,
     });
     Ok(Running { work: Box::pin(cluster.clone().watch()), ..Running::new(State(cluster)) })
 }
@@ -133,6 +135,10 @@ impl Backend for Cluster {
     async fn daemon_log(&self, project: &Summary, query: DaemonLogQuery) -> Outcome<DaemonLog> {
         let key: ProjectKey = project.key.parse().map_err(|error| Problem::new(Reason::Invalid, error))?;
         answered(daemon_log::open(&self.client, &self.settings.namespace, &key, query)).await
+    }
+
+    fn log_keeper(&self) -> Option<Arc<dyn LogKeeper>> {
+        self.log_keeper.get().cloned()
     }
 
     fn client_lines(&self) -> Vec<String> {

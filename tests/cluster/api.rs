@@ -12,6 +12,7 @@ mod data;
 mod delivery;
 mod entrances;
 mod farm;
+mod forms;
 mod generated;
 mod inspection;
 mod kept;
@@ -59,6 +60,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         data::tests(),
         delivery::tests(),
         farm::tests(),
+        forms::tests(),
         inspection::tests(),
         limits::tests(),
         people::tests(),

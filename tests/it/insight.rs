@@ -244,7 +244,7 @@ fn a_build_is_attributed_to_the_only_caller_in_flight_and_pays_its_wait() {
     let of = |project: &BuildProject, second: i64| {
         let time = Some(at(second * 1000));
         let build = Build { started: time, completed: time, insight: Some(Box::default()), ..Build::default() };
-        let build = attribute(&project.status_or_default().callers, remember(&build).unwrap());
+        let build = attribute(&project.status_or_default().callers, &[], remember(&build).unwrap());
         format!("{} {}", build.by.map_or("nobody".to_owned(), |by| by.subject), build.insight.unwrap().saved_ms)
     };
     begin(project, "ann", 10);

@@ -1,7 +1,48 @@
 //! The dashboard's pages against the API that they are made of.
 
+use std::collections::BTreeSet;
+
 use bko_install::PARTS;
 use serde_json::{Value, json};
+
+/// The operations that may change something and that no page declares, each with the reason.
+const WITHOUT_A_PAGE: &[(&str, &str)] = &[
+    ("connectToApp", "a tunnel for a program on the user's machine; a browser opens the app's address"),
+    ("connectToResource", "a tunnel for a program on the user's machine; the terminal opens the add-on's client"),
+    ("createAdminLink", "signs a browser in from a command line, so it comes before any page"),
+    ("createOwnerLink", "invites the first owner, before anybody can sign in"),
+    ("exportDatabase", "changes nothing, but streams a dump over a WebSocket; the database's page shows the command"),
+    ("fetchFile", "changes nothing, but streams a file over a WebSocket; the page of the backups shows the command"),
+    ("importDatabase", "streams a dump of any size, once, when an app moves in; a form takes only 1 MiB"),
+    ("logout", "ends a session of the command line; a browser signs out with the form of the sign-in"),
+    ("openClient", "the terminal offers it, and its script opens the WebSocket"),
+    ("openVolumeShell", "the terminal offers it, and its script opens the WebSocket"),
+    ("pollDeviceSignIn", "the command line's side of its sign-in, which a person confirms in a browser"),
+    ("putSource", "uploads a folder of the user's machine; pages deploy a repository, an image or a Compose file"),
+    ("receiveWebhook", "a Git server calls it"),
+    ("redeploy", "pages offer its two uses, as a restart and as a retry of a failed change"),
+    ("rehearse", "tries unreleased code from a checkout or in CI; pages show and accept the rehearsal of a deploy"),
+    ("resize", "the page of a process type sets its size with changeProcess"),
+    ("revealLogin", "changes nothing, and gives a tunnel its password; no page shows an add-on's password"),
+    ("runCommand", "the terminal offers it, and its script opens the WebSocket"),
+    ("startDeviceSignIn", "the command line's side of its sign-in, which a person confirms in a browser"),
+];
+
+/// A WebSocket begins with a GET, but may change something too.
+#[test]
+fn every_operation_that_changes_something_has_a_page_or_a_reason() {
+    let document = bko_api_server::document(PARTS);
+    let methods = document["paths"].as_object().unwrap().values().flat_map(|path| path.as_object().unwrap());
+    let changes = methods.filter(|(method, operation)| *method != "get" || operation.get("x-socket").is_some());
+    let calls = bko_dashboard::calls(&bko_api_server::sections(PARTS)).unwrap();
+    let ids = changes.map(|(_, operation)| operation["operationId"].as_str().unwrap());
+    let lacking = BTreeSet::from_iter(ids.filter(|id| calls.iter().all(|call| call.operation != *id)));
+    let explained = BTreeSet::from_iter(WITHOUT_A_PAGE.iter().filter(|(_, why)| !why.is_empty()).map(|(id, _)| *id));
+    let unexplained = Vec::from_iter(lacking.difference(&explained));
+    assert!(unexplained.is_empty(), "add a page, or a reason to WITHOUT_A_PAGE: {unexplained:?}");
+    let outdated = Vec::from_iter(explained.difference(&lacking));
+    assert!(outdated.is_empty(), "remove these from WITHOUT_A_PAGE, since they have a page or are gone: {outdated:?}");
+}
 
 /// Pages are YAML, so the compiler cannot check their calls. The OpenAPI document is made of the declarations.
 #[test]

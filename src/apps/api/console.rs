@@ -28,6 +28,7 @@ use tokio::sync::watch;
 use self::lineage::Lineage;
 use crate::data::ops::safety::{Installation, Objects};
 use crate::import::catalogue::CatalogueCache;
+use crate::logs::ops::erase::BuildLogs;
 use crate::logs::ops::logs::Listing;
 use crate::ops::{Context, Event, Outcome, because, instant};
 use crate::projects::ops::health::ControllerState;
@@ -86,6 +87,7 @@ pub(crate) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let watch_lease = lease.watch(&client, Some(NAMESPACE)).for_each(|_| future::ready(())).boxed();
     let work = future::join(future::join_all(watches), watch_lease).map(drop);
     let lineage = Lineage::new(client.clone(), apps.clone(), namespaces.clone());
+    host.log_keeper.get_or_init(|| Arc::new(BuildLogs(client.clone())));
     let max_projects = bko_base::json::from_value(&host.settings["maxProjects"])?;
     let process = Process::Server { apps, namespaces, data, lease, clock: host.server.clock.clone() };
     let console = Console { max_projects, ..Console::new(client, process) };

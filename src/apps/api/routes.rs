@@ -24,6 +24,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         crate::data::api::volumes::endpoints,
         crate::data::api::addons::endpoints,
         crate::data::api::backups::endpoints,
+        crate::data::api::predictions::endpoints,
         crate::logs::api::drains::endpoints,
         crate::monitoring::api::endpoints,
         crate::projects::api::views::endpoints,

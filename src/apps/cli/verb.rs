@@ -153,6 +153,8 @@ pub(crate) enum Verb {
         #[command(flatten)]
         change: ChangeArgs,
     },
+    /// Try the last change again that failed, was refused or was cancelled
+    Retry(ChangeArgs),
     /// Restart all instances of the live release
     Restart(ChangeArgs),
     /// Set the number of instances of process types
@@ -319,6 +321,7 @@ impl Verb {
             Self::Update(args) => update::run(cli, args).await,
             Self::Redeploy { no_cache: true, change, .. } => deploy::rebuild_without_cache(cli, &change).await,
             Self::Redeploy { rebuild, change, .. } => change.run(cli, Order::Redeploy { rebuild }).await,
+            Self::Retry(change) => change.run(cli, Order::Retry).await,
             Self::Restart(change) => change.run(cli, Order::Restart).await,
             Self::Scale { counts, change } => change.run(cli, Order::Scale(counts)).await,
             Self::Resize { sizes, change } => change.run(cli, Order::Resize(sizes)).await,

@@ -131,11 +131,24 @@ pub mod annotation {
     /// On an App: `{"PROCESS": {"image": "as written", "digest": "sha256:…"}}`. Each new value releases these digests.
     /// An entry whose `image` is not that of its process is ignored.
     pub const PINNED_IMAGES: &str = "shpyrd.io/pinned-images";
+    /// On a Release: the app's image as its deploy has written it, with the tag.
+    pub const IMAGE_NAME: &str = "shpyrd.io/image-name";
+    /// On a Release: [`crate::attempt::ReleaseSettings`] in JSON. It has values that viewers may not see.
+    pub const RELEASE_SETTINGS: &str = "shpyrd.io/settings";
+    /// On a Release: it brings config vars to the live release, and the App's own change follows it.
+    pub(crate) const GOES_AHEAD: &str = "shpyrd.io/goes-ahead";
+    /// On an App: where its next release starts from, after its settings were rewritten.
+    pub(crate) const BASELINE: &str = "shpyrd.io/baseline";
+    /// On an App: [`crate::attempt::Attempt`] in JSON.
+    pub const FAILED_CHANGE: &str = "shpyrd.io/failed-change";
     /// On the Release of a rollback: the processes that have kept their present image, with commas.
     pub const KEPT_IMAGES: &str = "shpyrd.io/kept-images";
     /// On an App: `bN`, `vN` or `rN`, or several with commas. That build, release or rehearsal ends, if it is still
     /// under way. On a Rehearsal: it is to end.
     pub const CANCEL: &str = "shpyrd.io/cancel";
+    /// On an App: the numbers of builds whose logs are erased, with commas. Their Jobs are deleted, and their failures
+    /// quote no output.
+    pub const ERASED_LOGS: &str = "shpyrd.io/erased-logs";
     /// On an App: `true@` or `false@`, and the `shpyrd.io/deployed-at` of the deploy that is rehearsed, or is not.
     /// On a Release: the same from its deploy, `true` from an earlier one of its image, or `enabled` from the setting.
     pub const REHEARSE: &str = "shpyrd.io/rehearse";
@@ -147,7 +160,7 @@ pub mod annotation {
     pub const RELEASE_NOTE: &str = "shpyrd.io/release-note";
     /// On the same: what the request changes, for the list of releases.
     pub const SUBJECT: &str = "shpyrd.io/subject";
-    /// On the same: who asks. It is the caller's own word.
+    /// On the same: who asks. It is the caller's own word. The Build of that request has it too.
     pub const ACTOR: &str = "shpyrd.io/actor";
     /// On an App: the SHA-256 of the archive whose deploy has brought its settings from a file. That archive's Build
     /// has it too. As a field of every Build's spec, it would stop each rollback of the platform.

@@ -6,6 +6,7 @@ use bko_base::names::FOLDER_PROVISIONERS;
 use bko_base::quantity::size;
 use bko_workload::fields::MetadataExt as _;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::api::label;
 use crate::bindings::AddonKind;
@@ -30,6 +31,20 @@ pub const OWNER_LABELS: [(&str, DataKind); 5] = [
 pub fn is_folder(claim: &PersistentVolumeClaim) -> bool {
     let provisioner = claim.metadata.annotation("volume.kubernetes.io/storage-provisioner");
     provisioner.is_some_and(|name| FOLDER_PROVISIONERS.contains(&name))
+}
+
+/// Whether a claim has never had a disk and is to get no data from a snapshot, so that it holds nothing.
+pub fn is_unbound(claim: &PersistentVolumeClaim) -> bool {
+    let is_pending = claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"));
+    let mut specs = claim.spec.iter().filter(|spec| spec.data_source.is_none() && spec.data_source_ref.is_none());
+    is_pending && specs.any(|spec| spec.volume_name.is_none())
+}
+
+/// Whether an earlier Volume has left this unbound claim. The controller replaces it, since its class cannot change.
+pub fn is_leftover(claim: &PersistentVolumeClaim, volume: &ObjectMeta) -> bool {
+    let times = claim.metadata.creation_timestamp.as_ref().zip(volume.creation_timestamp.as_ref());
+    let is_older = times.is_some_and(|(of_claim, of_volume)| of_claim.0 < of_volume.0);
+    is_older && is_unbound(claim) && claim.metadata.label(label::VOLUME).is_some()
 }
 
 /// The volume or add-on that these labels name.

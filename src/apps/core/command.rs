@@ -117,8 +117,32 @@ pub(crate) fn supervised(program: &str, command: Vec<String>) -> Vec<String> {
     [vec![shell.into(), "-c".into(), list_supervisor(), "sh".into()], command].concat()
 }
 
-/// The words of a command without the shell that only supervises them, for showing it to people.
-pub fn without_supervisor(command: &[String]) -> &[String] {
+/// A command as its author has written it, without the shells and the launcher that the platform puts before it, and
+/// without the escapes for the kubelet.
+pub fn as_written(mut command: &[String]) -> String {
+    let is_supervisor = |script: &str| script.starts_with("trap 'trap \"\" TERM; ") && script.ends_with("& wait $!");
+    let mut shown = Vec::new();
+    loop {
+        command = match command {
+            [] => break,
+            [launcher, dashes, rest @ ..] if launcher == LAUNCHER && dashes == "--" => rest,
+            [_, flag, script, _, rest @ ..] if flag == "-c" && is_supervisor(script) => rest,
+            [shell, flag, line] if shell == SHELL && flag == "-c" => {
+                shown.push(without_exec(line));
+                break;
+            }
+            // An entrypoint may stand before any of these.
+            [word, rest @ ..] => {
+                shown.push(word.as_str());
+                rest
+            }
+        };
+    }
+    Vec::from_iter(shown.join(" ").split("$$").map(|part| part.replace("$(PORT)", "$PORT"))).join("$")
+}
+
+/// The words of a command without the shell that only supervises them.
+pub(crate) fn without_supervisor(command: &[String]) -> &[String] {
     match command {
         [_, _, script, _, words @ ..] if *script == list_supervisor() => words,
         _ => command,
@@ -276,6 +300,20 @@ mod tests {
         assert_eq!(without_shell("a $PORT", false), None);
         assert_eq!(in_shell("java $OPTS -jar *.jar"), words("/bin/sh|-c|exec java $OPTS -jar *.jar"));
         assert_eq!(in_shell("migrate && exec serve"), words("/bin/sh|-c|migrate && exec serve"));
+    }
+
+    #[test]
+    fn a_command_is_shown_as_it_was_written() {
+        let entry = ImageConfig { entrypoint: words("/entry"), ..ImageConfig::default() };
+        let packs = ImageConfig { buildpacks: true, ..ImageConfig::default() };
+        for line in ["serve $A", "date; sleep $(cat n) $$", "npm start", "migrate && npm start", "a && exec b"] {
+            let started = in_shell(&escaped(line));
+            assert_eq!(as_written(&started), line);
+            assert_eq!(as_written(&entered(&packs, started.clone())), line);
+            assert_eq!(as_written(&entered(&entry, started)), format!("/entry {line}"));
+        }
+        assert_eq!(as_written(&supervised("npm", words("npm|run|web"))), "npm run web");
+        assert_eq!(as_written(&without_shell("serve -p $PORT", true).unwrap()), "serve -p $PORT");
     }
 
     #[test]

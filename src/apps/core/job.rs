@@ -43,6 +43,15 @@ pub const COMMIT: [&str; 3] = ["REVISION", "SOURCE_VERSION", "SOURCE_COMMIT"];
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Order {
+    /// The App.
+    #[serde(default)]
+    pub app: String,
+    /// The build's number in that App.
+    #[serde(default)]
+    pub number: u32,
+    /// Who or what has started the build, for the farm's history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_by: Option<String>,
     /// The source. An archive's `url` is always set.
     pub source: Source,
     /// The commit of a Git source, or the `ref` of an archive.

@@ -15,8 +15,10 @@
 //! | [`grants`] | which App the root and the ports of a namespace were granted to |
 //! | [`restore_point`] | the state of data before a release command or a new image, and the rollback to it |
 //! | [`rollback`] | the options of a rollback, and the config vars that it would undo |
+//! | [`history`], [`prediction`] | which image each process runs and would run; what a deploy or a rollback would do |
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | `data_kind`, `backup_source` | the table of the kinds of data; one view of them all, for their backups |
+//! | [`deletion`], [`restoration`], [`consequences`] | what deleting or restoring data does, and what it keeps and loses |
 //! | `priority` | the PriorityClass of each pod |
 //! | [`kinds`] | the kinds that the controllers write |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
@@ -42,6 +44,7 @@
 //! | `update_point`, `volume_moves` | what `app update` records; the volumes that its rollback mounts instead |
 //! | `fit` | whether a size fits the nodes |
 //! | `scheduler` | why the scheduler cannot place a pod |
+//! | [`attempt`] | a change that did not go live, and the settings that an App returns to |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -52,6 +55,7 @@ use kube_core as core;
 
 pub mod affinity;
 pub mod api;
+pub mod attempt;
 pub mod backup_source;
 pub mod backup_stop;
 pub mod bindings;
@@ -60,10 +64,12 @@ pub mod claims;
 pub mod command;
 pub mod config;
 pub mod connection;
+pub mod consequences;
 pub mod credentials;
 pub mod data_kind;
 pub mod data_loss;
 mod default_images;
+pub mod deletion;
 pub mod disk;
 pub mod edge;
 pub mod facts;
@@ -72,6 +78,7 @@ pub mod fit;
 pub mod foreign_files;
 pub mod fork;
 pub mod grants;
+pub mod history;
 pub mod image;
 pub mod image_copy;
 pub mod job;
@@ -82,6 +89,7 @@ pub mod mounts;
 pub mod no_cache;
 pub mod paths;
 pub mod ports;
+pub mod prediction;
 pub mod preview;
 pub mod priority;
 pub mod private_images;
@@ -91,9 +99,11 @@ pub mod promotion;
 pub mod public_ports;
 pub mod quantity;
 pub mod queue;
+pub mod quota_refusal;
 pub mod reconcile;
 pub mod rehearsal_request;
 pub mod render;
+pub mod restoration;
 pub mod restore_point;
 pub mod rollback;
 pub mod root;

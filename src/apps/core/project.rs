@@ -311,6 +311,8 @@ pub const DEVELOPER: &[Rule] = role![
     ("", "pods/exec", &["get", "create"]),
     ("", "pods/portforward", &["get", "create"]),
     ("", "events", WATCH),
+    // A deleted volume leaves its claim.
+    ("", "persistentvolumeclaims", &["list"]),
 ];
 
 /// The forwarder of log drains: its Deployment, account and Lease, and the Role that opens a project to it.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_base::printable;
 use bko_base::quantity::Quantity;
 
 use crate::api::Resources;
@@ -9,6 +10,25 @@ use crate::api::Resources;
 /// A quantity in thousandths of its unit.
 pub fn millis(text: &str) -> Option<i128> {
     i128::try_from(Quantity::parse(text)?.millis()).ok().filter(|millis| *millis < 10_i128.pow(24))
+}
+
+/// A mebibyte in thousandths of a byte.
+pub const MI: i128 = 1000 << 20;
+/// The definition of a Volume allows no longer size.
+const LONGEST_SIZE: usize = 32;
+
+/// Reads the size of a disk or a quota, rounded up to whole bytes. The result and `least` are in thousandths of a byte.
+///
+/// # Errors
+/// What is expected. A number without a unit means bytes, so a small one is reported as lacking its unit.
+pub fn bytes(text: &str, least: i128) -> Result<i128, String> {
+    let found = printable::line(text, LONGEST_SIZE);
+    let has_unit = text.ends_with(['i', 'k', 'M', 'G', 'T']);
+    match millis(text).filter(|_| text.len() <= LONGEST_SIZE) {
+        Some(size) if size >= least => Ok((size + 999) / 1000 * 1000),
+        Some(_) if has_unit => Err(format!("expected at least {}, found \"{found}\"", show("storage", least))),
+        _ => Err(format!("expected a number with the unit Mi, Gi or Ti, such as 5Gi, found \"{found}\"")),
+    }
 }
 
 /// Thousandths as Kubernetes writes them: with a binary suffix for `memory` and `storage`.
@@ -102,5 +122,19 @@ mod tests {
     fn swapped_units_are_refused() {
         assert!(Amounts::parse("512Mi", "512Mi").unwrap_err().starts_with("cpu"));
         assert!(Amounts::parse("1", "512m").unwrap_err().starts_with("memory"));
+    }
+
+    #[test]
+    fn a_size_needs_a_known_unit_and_its_minimum() {
+        for text in ["10", "0", "1GB", "5GB", "5gi", "5 Gi", "512m", "-1Gi", ""] {
+            let want = format!("expected a number with the unit Mi, Gi or Ti, such as 5Gi, found \"{text}\"");
+            assert_eq!(bytes(text, 512 * MI), Err(want));
+        }
+        assert_eq!(bytes("511Mi", 512 * MI).unwrap_err(), "expected at least 512Mi, found \"511Mi\"");
+        for (text, want) in
+            [("512Mi", 1 << 29), ("1G", 1_000_000_000), ("2147483648", 1 << 31), ("1.2Gi", 1_288_490_189)]
+        {
+            assert_eq!(bytes(text, 512 * MI), Ok(want * 1000), "{text}");
+        }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) use types::{Past, is_bare, is_run_by_hand};
 pub use values::{LONGEST_VARIABLE, Total, value};
 pub use variable_name::RESERVED;
 pub use variable_name::variable;
-pub use volumes::MOST_VOLUMES;
+pub use volumes::{MOST_VOLUMES, volume_name};
 
 use crate::api::{AppSpec, Source};
 use crate::config::{Config, RoutingMode};

@@ -1,16 +1,19 @@
-//! The volumes that take the place of others in a rollback of images and data.
+//! The volumes that take the place of others in a rollback of images and data, or in a switch.
 //!
 //! In: the [`Moves`] of a rollback, and settings. Out: the settings with the other volumes mounted. IO: none.
 
 use std::collections::BTreeMap;
 
 use bko_base::error::{Problem, Reason};
+use kube_core::ResourceExt as _;
 
-use crate::api::{AppSpec, Process};
+use crate::api::{App, AppSpec, Process};
 use crate::restore_point::{Moves, original_name};
 
 /// Sets a volume apart from a database of the same name.
 const PREFIX: &str = "volume/";
+/// The annotation of an App that lists, with commas, the volumes that a switch has mounted.
+const SWITCHED: &str = "shpyrd.io/switched-volumes";
 
 /// The key of a volume among the moves of a rollback.
 pub fn key(volume: &str) -> String {
@@ -38,32 +41,65 @@ pub(crate) fn for_app(moves: &Moves, spec: &AppSpec) -> AppSpec {
     spec
 }
 
-/// A restored copy that `present` mounts, and the volume with which `new` would replace it at the same path.
-pub fn reverted<'a>(present: &'a AppSpec, new: &'a AppSpec) -> Option<(&'a str, &'a str)> {
-    present.processes.iter().find_map(|(name, process)| {
+/// Whether any process mounts the volume.
+pub fn is_mounted(spec: &AppSpec, volume: &str) -> bool {
+    spec.processes.values().flat_map(|process| &process.volumes).any(|mount| mount.name == volume)
+}
+
+fn switched(app: &App) -> impl Iterator<Item = &str> {
+    app.annotations().get(SWITCHED).into_iter().flat_map(|names| names.split(','))
+}
+
+/// Mounts the volume `new` wherever `old` is mounted, and records that for [`check`].
+///
+/// # Errors
+/// `old` is not mounted, or `new` already is.
+pub fn switch(app: &mut App, old: &str, new: &str) -> Result<(), Problem> {
+    if is_mounted(&app.spec, new) {
+        let problem = Problem::new(Reason::Refused, format!("volume {new} is already mounted"));
+        return Err(problem.hint("to put it in the place of another volume, unmount it first"));
+    }
+    if !is_mounted(&app.spec, old) {
+        let problem = Problem::new(Reason::Refused, format!("volume {old} is not mounted, so it cannot be replaced"));
+        return Err(problem.hint("name a mounted volume with --replace"));
+    }
+    // If `old` is listed it stays so, because the app returns to it if this release fails.
+    let earlier = switched(app).filter(|name| is_mounted(&app.spec, name));
+    let names = Vec::from_iter(earlier.chain([new])).join(",");
+    app.annotations_mut().insert(SWITCHED.into(), names);
+    app.spec = for_app(&Moves([(key(old), new.to_owned())].into()), &app.spec);
+    Ok(())
+}
+
+/// A restored copy that `present` mounts, and the volume with which `new` would replace it at the same path,
+/// unless that volume is among the `agreed` ones.
+fn reverted<'a>(present: &'a App, new: &'a AppSpec, agreed: &[String]) -> Option<(&'a str, &'a str)> {
+    present.spec.processes.iter().find_map(|(name, process)| {
         let wanted = &new.processes.get(name)?.volumes;
         process.volumes.iter().find_map(|copy| {
-            let other = wanted.iter().find(|mount| mount.path == copy.path && mount.name != copy.name)?;
+            let other = wanted.iter().find(|mount| mount.path == copy.path && mount.name != copy.name);
+            let other = other.filter(|other| !agreed.contains(&other.name))?;
             let original = original_name(&copy.name);
             // The name of a copy may have only the start of the original's.
-            (original != copy.name && other.name.starts_with(original)).then_some((&*copy.name, &*other.name))
+            let is_of_rollback = original != copy.name && other.name.starts_with(original);
+            (is_of_rollback || switched(present).any(|name| name == copy.name)).then_some((&*copy.name, &*other.name))
         })
     })
 }
 
-/// Whether a deploy may mount the volumes of the file `place`. After a rollback of data, that file may still name a
-/// volume with the data that the rollback has left behind. `switch_to` has the names that the deployer has agreed to.
+/// Whether a deploy may mount the volumes of the file `place`. After a rollback or a switch, that file may still name
+/// a volume with the data that the app has left behind. `switch_to` has the names that the deployer has agreed to.
 ///
 /// # Errors
 /// It would return to such a volume.
-pub fn check(present: &AppSpec, place: &str, new: &AppSpec, switch_to: &[String]) -> Result<(), Problem> {
-    match reverted(present, new) {
-        Some((copy, other)) if switch_to.iter().all(|agreed| agreed != other) => {
-            let why = format!("{place} mounts the volume {other}, which a rollback has replaced with {copy}");
+pub fn check(present: &App, place: &str, new: &AppSpec, switch_to: &[String]) -> Result<(), Problem> {
+    match reverted(present, new, switch_to) {
+        Some((copy, other)) => {
+            let why = format!("{place} mounts the volume {other}, which has been replaced with {copy}");
             let hint = format!("write {copy} in its place, or pass `--switch-to {other}` to mount {other}");
-            Err(Problem::new(Reason::Refused, why).hint(hint))
+            Err(Problem { names: vec![other.to_owned()], ..Problem::new(Reason::Refused, why).hint(hint) })
         }
-        _ => Ok(()),
+        None => Ok(()),
     }
 }
 
@@ -91,7 +127,32 @@ mod tests {
     #[test]
     fn only_a_return_from_a_copy_to_its_original_is_noticed() {
         let (original, copy, other) = (mounting("data"), mounting("data-before-v2"), mounting("other"));
-        assert_eq!(reverted(&copy, &original), Some(("data-before-v2", "data")));
-        assert_eq!([reverted(&copy, &copy), reverted(&copy, &other), reverted(&original, &copy)], [None; 3]);
+        let (on_copy, on_original) = (App::new("shop", copy.clone()), App::new("shop", original.clone()));
+        assert_eq!(reverted(&on_copy, &original, &[]), Some(("data-before-v2", "data")));
+        for (present, new) in [(&on_copy, &copy), (&on_copy, &other), (&on_original, &copy)] {
+            assert_eq!(reverted(present, new, &[]), None);
+        }
+    }
+
+    #[test]
+    fn agreeing_to_one_return_does_not_allow_another() {
+        let mut app = App::new("shop", mounting("data"));
+        switch(&mut app, "data", "copy").unwrap();
+        switch(&mut app, "logs", "logs-copy").unwrap();
+        let deploy = |agreed: &[String]| check(&app, "shpyrd.yaml", &mounting("data"), agreed);
+        assert_eq!(deploy(&["data".into()]).unwrap_err().names, ["logs"]);
+        assert!(deploy(&["data".into(), "logs".into()]).is_ok());
+    }
+
+    #[test]
+    fn a_switch_moves_every_mount_and_no_deploy_undoes_it_unasked() {
+        let mut app = App::new("shop", mounting("data"));
+        assert!(switch(&mut app, "absent", "copy").unwrap_err().error.contains("absent is not mounted"));
+        assert!(switch(&mut app, "data", "logs").unwrap_err().error.contains("logs is already mounted"));
+        switch(&mut app, "data", "copy").unwrap();
+        assert_eq!(app.spec, mounting("copy"));
+        let deploy = |volume: &str, agreed: &[String]| check(&app, "shpyrd.yaml", &mounting(volume), agreed);
+        assert_eq!(deploy("data", &[]).unwrap_err().names, ["data"]);
+        assert!(deploy("data", &["data".into()]).is_ok() && deploy("copy", &[]).is_ok());
     }
 }

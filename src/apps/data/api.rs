@@ -2,6 +2,7 @@
 
 pub(crate) mod addons;
 pub(crate) mod backups;
+pub(crate) mod predictions;
 pub(crate) mod restore_points;
 pub(crate) mod sockets;
 pub(crate) mod volumes;

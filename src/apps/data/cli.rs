@@ -2,6 +2,7 @@
 
 pub(crate) mod addons;
 pub(crate) mod backups;
+mod deletion;
 pub(crate) mod download;
 mod restore;
 pub(crate) mod safety;

@@ -3,6 +3,8 @@
 pub mod addons;
 pub mod backups;
 pub(crate) mod bindings;
+pub(crate) mod deleted;
+pub(crate) mod deletion;
 pub(crate) mod disk_limit;
 pub(crate) mod objects;
 pub(crate) mod restore_points;

@@ -5,6 +5,7 @@ pub(crate) mod deploy;
 pub(crate) mod file;
 pub(crate) mod follow;
 pub(crate) mod init;
+mod prediction;
 pub(crate) mod promote;
 pub(crate) mod releases;
 pub(crate) mod rollback;

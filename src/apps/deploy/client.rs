@@ -17,7 +17,7 @@ use crate::deploy::api::bodies::{
     Restart, Rollback, Scale,
 };
 use crate::deploy::api::changes::{
-    CHANGE_CONFIG_VARS, CHECK_DEPLOY, DEPLOY, PUT_SOURCE, REDEPLOY, REHEARSE, RESIZE, RESTART, ROLLBACK, SCALE,
+    CHANGE_CONFIG_VARS, CHECK_DEPLOY, DEPLOY, PUT_SOURCE, REDEPLOY, REHEARSE, RESIZE, RESTART, RETRY, ROLLBACK, SCALE,
 };
 use crate::deploy::api::promotions::PROMOTE;
 use crate::deploy::api::requests::FOLLOW_REQUEST;
@@ -60,6 +60,7 @@ impl Backend {
             }),
             Order::Promote { from, release } => self.call(PROMOTE, &[]).json(&Promote { from, release, note }),
             Order::Redeploy { rebuild } => self.call(REDEPLOY, &[]).json(&Redeploy { rebuild, no_cache: false, note }),
+            Order::Retry => self.call(RETRY, &[]).json(&Restart { note }),
             Order::Restart => self.call(RESTART, &[]).json(&Restart { note }),
             Order::Scale(counts) => {
                 self.call(SCALE, &[]).json(&Scale { processes: counts.into_iter().collect(), note })

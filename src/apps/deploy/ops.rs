@@ -10,6 +10,7 @@ pub(crate) mod hidden;
 pub(crate) mod image_updates;
 pub mod order;
 pub(crate) mod promote;
+pub(crate) mod retry;
 pub mod rollback;
 pub(crate) mod store;
 pub(crate) mod unsaved;

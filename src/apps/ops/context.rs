@@ -9,9 +9,10 @@ use std::time::Duration;
 use bko_apps_core::api::{App, Build, READY, Release};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE};
-use bko_apps_core::{project, validate};
+use bko_apps_core::{project, quota_refusal, validate};
 use bko_base::error::Code;
 pub(crate) use bko_base::error::{Failure, Reason, because, failed, refused, usage};
+use bko_base::printable;
 use bko_engine::cluster::client::plain;
 use futures::future::BoxFuture;
 use k8s_openapi::NamespaceResourceScope;
@@ -205,10 +206,44 @@ pub(crate) async fn settings(client: Client) -> Outcome<Config> {
 pub(crate) async fn ask<T>(what: impl Display, request: impl Future<Output = kube::Result<T>>) -> Outcome<T> {
     let late = |_| because(Reason::Unavailable, format!("cannot {what}: the API server is not responding"));
     tokio::time::timeout(SILENCE_TIMEOUT / 2, request).await.map_err(late)?.map_err(|error| {
-        let failure = because(reason(&error), format!("cannot {what}: {}", plain(&error)));
+        let why = mistake(&error).unwrap_or_else(|| plain(&error).to_string());
+        let failure = because(reason(&error), format!("cannot {what}: {why}"));
         let is_over_quota = matches!(&error, kube::Error::Api(status) if status.message.contains("exceeded quota: "));
         if is_over_quota { failure.hint("see the project's limits with `bko-install app quota`") } else { failure }
     })
+}
+
+/// Describes a taken name, a concurrent change, a full quota or an invalid field without the API server's terms.
+fn mistake(error: &kube::Error) -> Option<String> {
+    let kube::Error::Api(status) = error else { return None };
+    match (status.code, status.reason.as_str()) {
+        (403, _) => quota_refusal::describe(&status.message),
+        (409, "AlreadyExists") => Some("the name is already taken".into()),
+        (409, _) if status.message.contains("the object has been modified") => {
+            Some("another client changed it at the same time".into())
+        }
+        (422, _) => {
+            let cause = status.details.as_ref()?.causes.first()?;
+            let rule = printable::line(broken_rule(&cause.message), 300);
+            Some(match cause.field.trim_start_matches("spec.") {
+                "" | "spec" | "<nil>" => rule,
+                field => format!("{field}: {rule}"),
+            })
+        }
+        _ => None,
+    }
+}
+
+/// The rule in a message such as `Invalid value: "string": RULE` or `Invalid value: 0: spec.a in body RULE`.
+fn broken_rule(message: &str) -> &str {
+    let Some(rest) = message.strip_prefix("Invalid value: ") else { return message };
+    let after_value = match rest.strip_prefix('"') {
+        Some(quoted) => quoted.split_once("\": "),
+        // The value of a whole object is left out, and a rule may itself contain a colon.
+        None => rest.split_once(": ").filter(|(value, _)| !value.contains(' ')),
+    };
+    let rule = after_value.map_or(rest, |(_, rule)| rule);
+    rule.split_once(" in body ").map_or(rule, |(_, rule)| rule)
 }
 
 /// What a failed request means to a caller of the API.
@@ -334,6 +369,27 @@ mod tests {
             let said = format!("cannot write: the API server responded with {code}: {message}");
             let problem = failure.into_problem();
             assert_eq!((problem.reason, problem.error), (want, said));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_ordinary_mistake_is_reported_without_the_words_of_the_api_server() {
+        use serde_json::json;
+        let invalid = |field: &str, message: &str| json!({"code": 422, "reason": "Invalid", "details": {"causes": [{"field": field, "message": message}]}});
+        for (status, want) in [
+            (json!({"code": 409, "reason": "AlreadyExists"}), "the name is already taken"),
+            (
+                json!({"code": 403, "message": "exceeded quota: bko, requested: a=1, used: a=2, limited: a=2"}),
+                "the quota \"bko\" is exceeded: it needs 1 of a in addition to the 2 in use, and the limit is 2",
+            ),
+            (invalid("spec.size", "Invalid value: \"string\": expected 1Mi"), "size: expected 1Mi"),
+            (invalid("spec", "Invalid value: engine cannot change: create one"), "engine cannot change: create one"),
+            (invalid("<nil>", "Invalid value: \"object\": a volume cannot shrink"), "a volume cannot shrink"),
+            (invalid("spec.days", "Invalid value: 0: spec.days in body should be 1"), "days: should be 1"),
+        ] {
+            let status = bko_base::json::from_value(&status).unwrap();
+            let failure = ask::<()>("write", async { Err(kube::Error::Api(status)) }).await.unwrap_err();
+            assert_eq!(failure.into_problem().error, format!("cannot write: {want}"));
         }
     }
 

@@ -16,7 +16,7 @@ impl Backend {
     ///
     /// With `inherit`, the console also hands over the data that somebody else's app has left. A kubeconfig always does.
     pub async fn create(&self, wait: bool, inherit: bool) -> Outcome<Created> {
-        let body = NewProject { name: self.name().into(), inherit };
+        let body = NewProject { name: self.name().into(), inherit, only_new: false };
         Ok(self.reported(self.call(CREATE_PROJECT, &[]).query(&Wait { wait }).json(&body)).await?.created)
     }
 

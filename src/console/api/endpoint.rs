@@ -71,6 +71,11 @@ pub struct Endpoint {
 }
 
 impl Route {
+    /// Whether it only previews a change. The path of such an operation ends in `/check`.
+    pub fn is_check(&self) -> bool {
+        self.path.ends_with("/check")
+    }
+
     /// A route without a summary or a label.
     pub const fn new(method: Method, path: &'static str, id: &'static str, need: Need) -> Self {
         Self {

@@ -11,7 +11,7 @@ use include_dir::Dir;
 use prometheus_client::registry::Registry;
 use serde_json::Value;
 
-use crate::{Endpoint, Inventory, Outcome};
+use crate::{Endpoint, Inventory, LogKeeperSlot, Outcome};
 
 /// Files in the executable, and where they lie in the repository.
 pub type Folder = (&'static str, Dir<'static>);
@@ -37,6 +37,8 @@ pub struct Host<'a> {
     pub settings: &'a Value,
     /// For its metrics.
     pub registry: &'a mut Registry,
+    /// Where the farm finds the family that keeps copies of build logs.
+    pub log_keeper: LogKeeperSlot,
 }
 
 /// A part that has started.

@@ -1,19 +1,24 @@
-//! What a form does. IO: its body, and one call of the API.
+//! What a form does. IO: its body, one call of the API, and its receipt.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
-use bko_api::{LONGEST_BODY, Outcome, Problem, Reason};
+use bko_api::{LONGEST_BODY, Outcome, Problem, Reason, Route};
+use minijinja::value::Serde;
+use serde_json::json;
 use subtle::ConstantTimeEq as _;
 use url::form_urlencoded;
 
-use crate::address::Query;
+use crate::address::{Query, with_parameter};
 use crate::answer::redirect;
+use crate::fields;
 use crate::page::Action;
-use crate::visit::{Values, Visit};
+use crate::receipts::{self, Receipt};
+use crate::visit::{Values, Visit, own_fault};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 const YEAR: u32 = 365 * 86_400;
@@ -28,16 +33,68 @@ pub(crate) async fn form(visit: &Visit, body: Body) -> Outcome<Form> {
     // A browser sends each line break of a text area as CRLF.
     let fields = form_urlencoded::parse(&bytes).map(|(name, value)| (name.into(), value.replace("\r\n", "\n")));
     let mut form: Form = fields.collect();
-    let token = form.remove("form-token").unwrap_or_default();
+    let sent = form.remove("form-token").unwrap_or_default();
+    let (token, form_id) = sent.split_once('.').unwrap_or_default();
     if !bool::from(token.as_bytes().ct_eq(visit.form_token().as_bytes())) {
         let error = "this form belongs to another session, so nothing was changed";
         return Err(Problem::new(Reason::Forbidden, error).hint("reload the page"));
     }
+    form.insert("form-id".into(), form_id.into());
     Ok(form)
 }
 
-/// Adds `answer` to the values, and says where the browser goes next.
-pub(crate) async fn act(visit: &Visit, action: &Action, form: &Form, values: &mut Values) -> Outcome<Option<String>> {
+/// Answers a form. It runs as a task, because a second click cancels the first request, which must leave its receipt.
+pub(crate) async fn submit(visit: Arc<Visit>, form: Form, values: Values) -> Outcome<Response> {
+    tokio::spawn(async move { act_once(&visit, &form, values).await }).await.map_err(own_fault)?
+}
+
+async fn act_once(visit: &Visit, form: &Form, mut values: Values) -> Outcome<Response> {
+    let (page, _) = visit.page()?;
+    let action = page.action.as_ref().ok_or_else(|| Problem::new(Reason::MethodNotAllowed, "this page has no form"))?;
+    let is_change = !visit.api.route(&action.call.operation).is_some_and(Route::is_check);
+    let id = receipts::id(visit, form);
+    // This comes before the reads, because the first request may have deleted what they read.
+    if is_change && let Some(first) = receipts::claim(visit, &id).await? {
+        return conclude(visit, "done.html", &first, Some(id.as_str()), values).await;
+    }
+    let prepared = visit.prepare(page, &mut values).await;
+    let outcome = match prepared.clone() {
+        Ok(()) => act(visit, action, form, &mut values).await,
+        Err(problem) => Err(problem),
+    };
+    let is_stored = is_change && receipts::settle(visit, &id, outcome.as_ref().ok()).await;
+    prepared?;
+    match outcome {
+        Ok(receipt) => conclude(visit, &page.template, &receipt, is_stored.then_some(id.as_str()), values).await,
+        Err(problem) => {
+            fields::add_to(&mut values, &action.call, &problem);
+            visit.fail(&page.template, &problem, &mut values).await
+        }
+    }
+}
+
+/// Sends the browser to the receipt's location, or else shows the template. `id` is `None` unless the receipt is stored.
+async fn conclude(
+    visit: &Visit,
+    template: &str,
+    receipt: &Receipt,
+    id: Option<&str>,
+    mut values: Values,
+) -> Outcome<Response> {
+    values.insert("action_warnings".into(), Serde(&receipt.warnings).into());
+    match (receipt.location.as_deref(), id) {
+        (None, _) => visit.respond(template, &values).await,
+        (Some(location), _) if receipt.warnings.is_empty() => Ok(redirect(location)),
+        (Some(location), Some(id)) => Ok(redirect(&with_parameter(location, receipts::PARAMETER, id))),
+        (Some(location), None) => {
+            values.insert("next".into(), location.into());
+            visit.respond("done.html", &values).await
+        }
+    }
+}
+
+/// Makes the call, and adds its `answer` to the values.
+async fn act(visit: &Visit, action: &Action, form: &Form, values: &mut Values) -> Outcome<Receipt> {
     for (error, condition) in &action.requires {
         if !visit.holds(condition, values)? {
             return Err(Problem::new(Reason::Invalid, error));
@@ -48,8 +105,9 @@ pub(crate) async fn act(visit: &Visit, action: &Action, form: &Form, values: &mu
     let version =
         version.map_err(|_| Problem::new(Reason::Invalid, "version: expected the value that the page provided"))?;
     let answer = visit.ask(&action.call, values, version).await?;
+    let warnings = receipts::warnings(&json!(answer));
     values.insert("answer".into(), answer);
-    Ok(visit.evaluate(&action.then, values)?.as_str().map(str::to_owned))
+    Ok(Receipt { location: visit.evaluate(&action.then, values)?.as_str().map(str::to_owned), warnings })
 }
 
 /// Keeps the theme in a cookie, and leads back.

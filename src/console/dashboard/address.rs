@@ -44,9 +44,20 @@ pub(crate) fn with_query(path: &str, query: &Query) -> String {
     }
 }
 
+/// An address with one more parameter, which must need no escaping.
+pub(crate) fn with_parameter(address: &str, name: &str, value: &str) -> String {
+    let (before, fragment) = address.split_at(address.find('#').unwrap_or(address.len()));
+    format!("{before}{}{name}={value}{fragment}", if before.contains('?') { '&' } else { '?' })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_parameter_joins_the_query_before_the_fragment() {
+        assert_eq!(["./a", "./a?q=1#b"].map(|it| with_parameter(it, "n", "2")), ["./a?n=2", "./a?q=1&n=2#b"]);
+    }
 
     #[test]
     fn an_address_leads_to_its_page_below_any_path() {

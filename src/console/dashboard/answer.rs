@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use bko_api::Problem;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
@@ -48,6 +49,10 @@ pub(crate) fn text(request: &HeaderMap, media: &'static str, text: String) -> Re
         Some(Ok(bytes)) => (headers, [(header::CONTENT_ENCODING, "gzip")], bytes).into_response(),
         _ => (headers, text).into_response(),
     }
+}
+
+pub(crate) fn status(problem: &Problem) -> StatusCode {
+    StatusCode::from_u16(problem.reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
 pub(crate) fn redirect(location: &str) -> Response {

@@ -1,12 +1,15 @@
 //! What the frame asks of the server that it runs in.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::response::Response;
 use bko_api::{Caller, Outcome, Route};
 use futures::future::BoxFuture;
+
+use crate::receipts::Receipts;
 
 /// Whose browser asks.
 pub struct Visitor {
@@ -24,6 +27,11 @@ pub trait Api: Send + Sync {
     /// The labels of the operations that have one, by their names.
     fn labels(&self) -> BTreeMap<&'static str, &'static str> {
         BTreeMap::new()
+    }
+
+    /// The store of receipts that all replicas share. While there is none, each process keeps its own in memory.
+    fn receipts(&self) -> Option<Arc<dyn Receipts>> {
+        None
     }
 
     /// Whether a call would be let in.

@@ -151,7 +151,9 @@ mod tests {
         };
         let alert = |row: u8, time: &str| format!(r#"{{"row": {row}, "label": "Killed <b>", "time": "{time}"}}"#);
         let html = render(&format!("[{}, {}]", alert(0, "2026-01-01T09:59:30Z"), alert(1, "2026-01-01T10:00:30Z")));
-        assert!(html.contains("Killed &lt;b&gt; at 09:59, 10:00</span></figcaption>"), "{html}");
+        let at = |time: &str| format!(r#"<time datetime="2026-01-01T{time}:30Z" data-local="minute">{time}</time>"#);
+        let caption = format!("Killed &lt;b&gt; at {}, {}</span></figcaption>", at("09:59"), at("10:00"));
+        assert!(html.contains(&caption), "{html}");
         assert_eq!((html.matches("class=\"alert\"").count(), html.matches("class=\"tag\"").count()), (2, 3), "{html}");
         let html = render("[]");
         assert!(!html.contains("class=\"alert\"") && html.contains("<span class=\"tag\">v2</span>"), "{html}");

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use minijinja::value::{Serde, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, Output, State, Value, escape_formatter};
 
-use crate::{listing, text};
+use crate::{listing, text, wording};
 
 /// Stands for a figure that is not known.
 const UNKNOWN: &str = "–";
@@ -19,6 +19,7 @@ pub(crate) fn add_to(templates: &mut Environment<'_>) {
     templates.add_filter("coloured", |line: &Value| Value::from_safe_string(text::coloured(&line.to_string())));
     templates.add_filter("message", |words: &Value| Value::from_safe_string(text::message(&words.to_string())));
     templates.add_filter("sentence", sentence);
+    templates.add_filter("advice", |hint: &Value| hint.as_str().and_then(wording::advice));
     templates.add_filter("number", |value: &Value| figure(value, number));
     templates.add_filter("duration", |value: &Value| figure(value, duration));
     templates.add_filter("bytes", |value: &Value| figure(value, quantity::size));

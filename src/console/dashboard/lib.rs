@@ -8,8 +8,9 @@
 //! | `page`, `catalogue` | what `pages.yaml` declares; all pages, templates and assets |
 //! | `site`, `answer` | the paths below `/ui`; what every answer has |
 //! | `api`, `visit` | what the frame asks of a server; one request, from its reads to its HTML |
-//! | `wording` | the API's problems in words for people |
-//! | `action`, `events`, `lines` | forms; live updates; streams of the API |
+//! | `wording`, `fields` | the API's problems in words for people; the field of a form that one is about |
+//! | `action`, `receipts` | forms; their results, so that each acts once |
+//! | `events`, `lines` | live updates; streams of the API |
 //! | [`host`] | a server for the frame where there is no console |
 //! | `address`, `filters`, `listing`, `text` | what templates call |
 
@@ -19,11 +20,13 @@ mod answer;
 mod api;
 mod catalogue;
 mod events;
+mod fields;
 mod filters;
 pub mod host;
 mod lines;
 mod listing;
 mod page;
+mod receipts;
 mod site;
 mod text;
 mod visit;
@@ -31,4 +34,5 @@ mod wording;
 
 pub use api::{Api, Visitor};
 pub use catalogue::{PageCall, Section, calls};
+pub use receipts::Receipts;
 pub use site::router;

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use bko_api::{Outcome, Problem, Reason, Room, refusal};
 use minijinja::value::Serde;
+use minijinja::{Value, context};
 use tokio_util::sync::CancellationToken;
 
 use crate::address::{Address, Query};
@@ -17,8 +18,9 @@ use crate::answer::{self, HTML, redirect};
 use crate::api::Api;
 use crate::catalogue::{self, Catalogue, Section};
 use crate::page::Page;
+use crate::receipts::{self, InMemory, Receipts};
 use crate::visit::{Values, Visit, not_found, own_fault};
-use crate::{action, events, text};
+use crate::{action, events, wording};
 
 /// Pages that are kept up to date at once, in one process and for one caller.
 const VIEWERS: usize = 1024;
@@ -31,6 +33,8 @@ struct Site {
     sections: Vec<Section>,
     catalogue: Arc<Catalogue>,
     viewers: Arc<Room>,
+    /// Used while the server has no store of receipts.
+    own_receipts: Arc<dyn Receipts>,
     closing: CancellationToken,
 }
 
@@ -41,7 +45,8 @@ struct Site {
 pub fn router(api: Arc<dyn Api>, sections: Vec<Section>, closing: CancellationToken) -> anyhow::Result<Router> {
     let catalogue = Arc::new(load(&*api, &sections)?);
     let viewers = Room::new("live pages", VIEWERS, VIEWERS_OF_ONE, Default::default());
-    let pages = get(serve).post(serve).with_state(Arc::new(Site { api, sections, catalogue, viewers, closing }));
+    let site = Site { api, sections, catalogue, viewers, own_receipts: Arc::new(InMemory::default()), closing };
+    let pages = get(serve).post(serve).with_state(Arc::new(site));
     Ok(Router::new()
         .route("/ui", get(async || redirect("ui/")))
         .route("/ui/", pages.clone())
@@ -62,15 +67,17 @@ fn load(api: &dyn Api, sections: &[Section]) -> anyhow::Result<Catalogue> {
 }
 
 async fn serve(State(site): State<Arc<Site>>, request: Request) -> Response {
-    answer::complete(site.answer(request).await.unwrap_or_else(|problem| plain(&problem)))
+    let address = Address::new(&request.uri().path()["/ui".len()..], request.uri().query().unwrap_or_default());
+    let is_form = request.method() == Method::POST;
+    let answered = site.answer(request, address.clone()).await;
+    answer::complete(answered.unwrap_or_else(|problem| unavailable(&site.catalogue, &address, is_form, problem)))
 }
 
 impl Site {
-    async fn answer(&self, request: Request) -> Outcome<Response> {
+    async fn answer(&self, request: Request, mut address: Address) -> Outcome<Response> {
         let (head, body) = request.into_parts();
-        let mut address = Address::new(&head.uri.path()["/ui".len()..], head.uri.query().unwrap_or_default());
-        // It is of this one stream, and belongs in no link.
-        let last = address.query.remove("last");
+        // These apply to this request only, so the page's links must not carry them on.
+        let (last, receipt) = (address.query.remove("last"), address.query.remove(receipts::PARAMETER));
         let catalogue = match catalogue::source() {
             Some(_) => Arc::new(load(&*self.api, &self.sections).map_err(|error| own_fault(format!("{error:#}")))?),
             None => Arc::clone(&self.catalogue),
@@ -90,7 +97,9 @@ impl Site {
             }
             visitor => visitor?,
         };
-        let visit = Arc::new(Visit { api: Arc::clone(&self.api), catalogue, head, address, visitor });
+        let (api, form_id) = (Arc::clone(&self.api), receipts::new_form_id()?);
+        let receipts = api.receipts().unwrap_or_else(|| Arc::clone(&self.own_receipts));
+        let visit = Arc::new(Visit { api, catalogue, head, address, visitor, receipts, form_id });
         if wants_events && visit.head.method == Method::GET {
             // Anybody may have accounts at the provider, so all without a grant share their places.
             let caller = &visit.visitor.caller;
@@ -98,8 +107,12 @@ impl Site {
             return Ok(events::serve(visit, last, place, self.closing.clone()));
         }
         let mut values = visit.values();
+        if let Some(id) = receipt.filter(|_| visit.head.method == Method::GET) {
+            let warnings = receipts::find(&visit, &id).await?.map(|receipt| receipt.warnings);
+            values.insert("action_warnings".into(), Serde(warnings.unwrap_or_default()).into());
+        }
         match page(&visit, body, &mut values).await {
-            Err(problem) => failure(&visit, "problem.html", &problem, &mut values).await,
+            Err(problem) => visit.fail("problem.html", &problem, &mut values).await,
             answer => answer,
         }
     }
@@ -112,7 +125,7 @@ fn is_embedded(request: &HeaderMap) -> bool {
         && request.get("sec-fetch-dest").is_some_and(|place| place != "document")
 }
 
-async fn page(visit: &Visit, body: Body, values: &mut Values) -> Outcome<Response> {
+async fn page(visit: &Arc<Visit>, body: Body, values: &mut Values) -> Outcome<Response> {
     let form = if visit.head.method == Method::POST { Some(action::form(visit, body).await?) } else { None };
     match (visit.address.path.as_str(), &form) {
         ("/theme", Some(form)) => return Ok(action::choose_theme(visit, form)),
@@ -130,42 +143,36 @@ async fn page(visit: &Visit, body: Body, values: &mut Values) -> Outcome<Respons
     }
     let (page, _) = visit.page()?;
     values.insert("form".into(), Serde(&form).into());
-    visit.read(page, values, false).await?;
-    let is_live = page.live.as_ref().map(|live| visit.holds(&live.until, values)).transpose()? == Some(false);
-    let follows = page.follows.as_ref().map(|follow| visit.applies(&follow.call, values)).transpose()? == Some(true);
-    values.insert("is_live".into(), (is_live || follows).into());
-    let Some(form) = form else {
-        for call in Vec::from_iter(page.offered()) {
-            visit.admit(call, values).await?;
-        }
-        let shown = answer::text(&visit.head.headers, HTML, visit.render(&page.template, values).await?);
-        return Ok(if page.terminal.is_some() { answer::allow_inline_styles(shown) } else { shown });
-    };
-    let action = page.action.as_ref().ok_or_else(|| Problem::new(Reason::MethodNotAllowed, "this page has no form"))?;
-    match action::act(visit, action, &form, values).await {
-        Ok(Some(location)) => Ok(redirect(&location)),
-        // It may show a new secret, of which a compressed length would tell.
-        Ok(None) => Ok(answer::text(&HeaderMap::new(), HTML, visit.render(&page.template, values).await?)),
-        Err(problem) => failure(visit, &page.template, &problem, values).await,
+    let is_sent = form.is_some();
+    // With `form-edit`, a review returns to the form that has led to it, and nothing is called.
+    if let Some(form) = form.filter(|form| !form.contains_key("form-edit")) {
+        return action::submit(Arc::clone(visit), form, values.clone()).await;
     }
+    visit.prepare(page, values).await?;
+    for call in Vec::from_iter(page.offered()) {
+        visit.admit(call, values).await?;
+    }
+    if is_sent {
+        return visit.respond(&page.template, values).await;
+    }
+    let shown = answer::text(&visit.head.headers, HTML, visit.render(&page.template, values).await?);
+    Ok(if page.terminal.is_some() { answer::allow_inline_styles(shown) } else { shown })
 }
 
-fn status(problem: &Problem) -> StatusCode {
-    StatusCode::from_u16(problem.reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
-}
-
-async fn failure(visit: &Visit, template: &str, problem: &Problem, values: &mut Values) -> Outcome<Response> {
-    values.insert("problem".into(), Serde(problem).into());
-    Ok((status(problem), answer::text(&HeaderMap::new(), HTML, visit.render(template, values).await?)).into_response())
-}
-
-/// Where nobody is known, or no template works.
-fn plain(problem: &Problem) -> Response {
-    let (error, hint) = (text::message(&problem.error), text::message(problem.hint.as_deref().unwrap_or_default()));
-    let head =
-        r#"<!doctype html><html lang="en"><meta name="color-scheme" content="light dark"><title>No page</title>"#;
-    let html = format!("{head}<main><h1>This page cannot be shown</h1><p>{error}</p><p>{hint}</p></main>");
-    (status(problem), answer::text(&HeaderMap::new(), HTML, html)).into_response()
+/// Where nobody is known, or the page's own templates fail.
+fn unavailable(catalogue: &Catalogue, address: &Address, is_form: bool, problem: Problem) -> Response {
+    let (problem, link) = (wording::for_people(problem), |path: &str| address.to(path, &Query::new()));
+    let values = context! {
+        problem => Value::from(Serde(&problem)),
+        assets => link(&format!("/assets/{}", catalogue.hash)),
+        home => link("/"),
+        address => address.to(&address.path, &address.query),
+        is_form,
+    };
+    match catalogue.templates.get_template("unavailable.html").and_then(|template| template.render(values)) {
+        Ok(html) => (answer::status(&problem), answer::text(&HeaderMap::new(), HTML, html)).into_response(),
+        Err(error) => refusal(&own_fault(error)),
+    }
 }
 
 /// During an upgrade a page may name the assets of another version. It gets ours, and must not keep them.

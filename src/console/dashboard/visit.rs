@@ -9,17 +9,20 @@ use std::time::Duration;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, header};
+use axum::http::{HeaderMap, HeaderValue, header};
+use axum::response::{IntoResponse as _, Response};
 use bko_api::{Outcome, Problem, Reason, Route};
 use minijinja::Value;
 use minijinja::value::Serde;
 use serde_json::{Map, json};
 
 use crate::address::{Address, Query, with_query};
+use crate::answer::{self, HTML};
 use crate::api::{Api, Visitor};
 use crate::catalogue::Catalogue;
 use crate::lines::Lines;
 use crate::page::{Call, Expression, Page, placeholder};
+use crate::receipts::Receipts;
 use crate::wording;
 
 /// For an operation that streams, where a page reads it to its end.
@@ -34,6 +37,9 @@ pub(crate) struct Visit {
     pub(crate) head: Parts,
     pub(crate) address: Address,
     pub(crate) visitor: Visitor,
+    pub(crate) receipts: Arc<dyn Receipts>,
+    /// The id of the forms that this request renders.
+    pub(crate) form_id: String,
 }
 
 pub(crate) fn not_found() -> Problem {
@@ -50,7 +56,8 @@ impl Visit {
     pub(crate) async fn again(&self) -> Outcome<Self> {
         let visitor = self.api.visitor(&self.head).await?;
         let (api, catalogue) = (Arc::clone(&self.api), Arc::clone(&self.catalogue));
-        Ok(Self { api, catalogue, head: self.head.clone(), address: self.address.clone(), visitor })
+        let (receipts, form_id) = (Arc::clone(&self.receipts), self.form_id.clone());
+        Ok(Self { api, catalogue, head: self.head.clone(), address: self.address.clone(), visitor, receipts, form_id })
     }
 
     /// The page that is asked for, unless its family is off.
@@ -67,6 +74,15 @@ impl Visit {
         pages.retain(|page| page.required().all(is_allowed));
         pages.sort_by_key(|page| page.nav.as_ref().map(|nav| nav.order));
         pages
+    }
+
+    /// Adds all that the page's template needs to the values, for its first rendering.
+    pub(crate) async fn prepare(&self, page: &Page, values: &mut Values) -> Outcome<()> {
+        self.read(page, values, false).await?;
+        let is_live = page.live.as_ref().map(|live| self.holds(&live.until, values)).transpose()? == Some(false);
+        let follows = page.follows.as_ref().map(|it| self.applies(&it.call, values)).transpose()? == Some(true);
+        values.insert("is_live".into(), (is_live || follows).into());
+        Ok(())
     }
 
     /// Makes the page's reads, and adds their answers to the values.
@@ -148,6 +164,10 @@ impl Visit {
         }
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         headers.extend(version.map(|version| (header::IF_MATCH, version)));
+        // A review is also opened from a bookmark or a link. Its check is the page's own call, and changes nothing.
+        if route.is_check() {
+            headers.insert("sec-fetch-site", HeaderValue::from_static("same-origin"));
+        }
 
         let parameters = self.parameters(route, call, values)?;
         let (head, body) = self.api.call(&call.operation, parameters, request).await.into_parts();
@@ -198,6 +218,17 @@ impl Visit {
             }
             literal => Ok(literal.clone()),
         }
+    }
+
+    /// A page that is not compressed. It may show a secret, of which a compressed length would tell.
+    pub(crate) async fn respond(&self, template: &str, values: &Values) -> Outcome<Response> {
+        Ok(answer::text(&HeaderMap::new(), HTML, self.render(template, values).await?))
+    }
+
+    /// A page that shows a problem, with that problem's status.
+    pub(crate) async fn fail(&self, template: &str, problem: &Problem, values: &mut Values) -> Outcome<Response> {
+        values.insert("problem".into(), Serde(problem).into());
+        Ok((answer::status(problem), self.respond(template, values).await?).into_response())
     }
 
     /// On a thread of its own, so a long page delays no other request.

@@ -32,4 +32,5 @@
   nav: {group: Platform, label: Backups, icon: download, order: 45}
   reads:
     it: getClusterBackups
+    safety: {operation: listData, optional: true}
   live: {every: 10s}

@@ -140,12 +140,12 @@ impl Callers {
     }
 
     /// The caller of a request that was let in, as it is now.
-    pub(crate) async fn again(&self, headers: &HeaderMap) -> Option<Caller> {
-        if self.admin_session(headers).ok()?.is_some() {
-            return Some(Caller::admin());
+    pub(crate) async fn again(&self, headers: &HeaderMap) -> Outcome<Option<Caller>> {
+        if self.admin_session(headers)?.is_some() {
+            return Ok(Some(Caller::admin()));
         }
-        let (secret, via) = self.shown(headers)?;
-        self.find(secret, via).await.ok()?
+        let Some((secret, via)) = self.shown(headers) else { return Ok(None) };
+        self.find(secret, via).await
     }
 
     /// Makes a change of people, grants or sessions apply at once on this replica.

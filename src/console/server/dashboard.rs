@@ -8,7 +8,8 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use bko_api::{Caller, Folder, Outcome, Part, Problem, Reason, Route, refusal};
 use bko_api_core::audit::AuditEvent;
-use bko_dashboard::{Api, Section, Visitor};
+use bko_api_store::Store;
+use bko_dashboard::{Api, Receipts, Section, Visitor};
 use futures::FutureExt as _;
 use futures::future::{self, BoxFuture};
 use include_dir::include_dir;
@@ -42,6 +43,22 @@ impl Operations {
     }
 }
 
+struct StoredReceipts(Store);
+
+impl Receipts for StoredReceipts {
+    fn claim<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Outcome<bool>> {
+        self.0.claim_receipt(key).boxed()
+    }
+
+    fn read<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Outcome<Option<String>>> {
+        self.0.receipt(key).boxed()
+    }
+
+    fn write<'a>(&'a self, key: &'a str, text: Option<&'a str>) -> BoxFuture<'a, Outcome<()>> {
+        self.0.write_receipt(key, text).boxed()
+    }
+}
+
 impl Api for Operations {
     fn route(&self, operation: &str) -> Option<&Route> {
         self.by_id.get(operation).map(|served| &served.endpoint.route)
@@ -49,6 +66,12 @@ impl Api for Operations {
 
     fn labels(&self) -> BTreeMap<&'static str, &'static str> {
         self.by_id.iter().filter_map(|(id, served)| Some((*id, served.endpoint.route.label?))).collect()
+    }
+
+    /// The admin token also works without the database, so its forms must too.
+    fn receipts(&self) -> Option<Arc<dyn Receipts>> {
+        self.console.store.state().ok()?;
+        Some(Arc::new(StoredReceipts(self.console.store.clone())))
     }
 
     fn authorise(&self, route: &Route, caller: &Caller, project: Option<&str>) -> Outcome<()> {
@@ -87,8 +110,9 @@ impl Api for Operations {
         head: &Parts,
         caller: &Caller,
     ) -> BoxFuture<'_, ()> {
-        let (event, AuditEvent { actor, credential, .. }) = (rules::event(route, parameters, head), trail::by(caller));
+        let mut event = rules::event(route, parameters, head);
+        trail::attribute(&mut event, caller);
         let (object, outcome) = (format!("{} via=page", event.object), format!("{:?}", Reason::Forbidden));
-        self.console.trail.add(AuditEvent { actor, credential, object, outcome, ..event }).boxed()
+        self.console.trail.add(AuditEvent { object, outcome, ..event }).boxed()
     }
 }

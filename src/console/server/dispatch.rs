@@ -56,6 +56,16 @@ pub(crate) fn panicked() -> Problem {
     Problem::new(Reason::Failed, "an internal error occurred in the console").hint("see the console's log for details")
 }
 
+/// The caller of an open stream, or why the stream must end. A database that is away does not make a token invalid.
+async fn recheck(lookup: impl Future<Output = Outcome<Option<Caller>>>) -> Outcome<Caller> {
+    let late = |_| {
+        let error = format!("the control-plane database has not answered within {} s", RECHECK_TIMEOUT.as_secs());
+        Problem::new(Reason::DatabaseUnavailable, error).hint("try again")
+    };
+    let caller = timeout(RECHECK_TIMEOUT, lookup).await.map_err(late)??;
+    caller.ok_or_else(|| Problem::new(Reason::Unauthenticated, "your token or session has expired or was revoked"))
+}
+
 impl Dispatcher {
     pub(crate) fn new(console: Arc<Console>, metrics: Metrics, closing: CancellationToken) -> Arc<Self> {
         let limits = console.settings.limits;
@@ -145,7 +155,7 @@ impl Dispatcher {
             // Any page may open a WebSocket with the visitor's cookie, so its origin is checked as for a change.
             let method = if rules::is_change(&endpoint.route) { Method::POST } else { method };
             let caller = self.console.callers.of_request(&headers, &method, &source).await?;
-            AuditEvent { actor: event.actor, credential: event.credential, .. } = trail::by(&caller);
+            trail::attribute(event, &caller);
             caller
         };
         let caller = self.console.within(caller, rules::project(&parameters)?);
@@ -229,8 +239,9 @@ impl Dispatcher {
             let _place = place;
             loop {
                 sleep(RECHECK).await;
-                let Ok(Some(caller)) = timeout(RECHECK_TIMEOUT, console.callers.again(&headers)).await else {
-                    return Problem::new(Reason::Unauthenticated, "your token or session can no longer be verified");
+                let caller = match recheck(console.callers.again(&headers)).await {
+                    Ok(caller) => caller,
+                    Err(problem) => return problem,
                 };
                 let caller = console.within(caller, project.as_deref());
                 if let Err(problem) =
@@ -243,5 +254,20 @@ impl Dispatcher {
         let ending =
             || Problem::new(Reason::Unavailable, "this replica of the console is shutting down").hint("try again");
         closing.run_until_cancelled_owned(lost).map(move |lost| lost.unwrap_or_else(ending))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_blames_the_credential_only_if_the_database_has_refused_it() {
+        let away = Problem::new(Reason::DatabaseUnavailable, "it is away");
+        assert_eq!(recheck(ready(Err(away.clone()))).await, Err(away));
+        assert_eq!(recheck(pending()).await.unwrap_err().reason, Reason::DatabaseUnavailable);
+        assert_eq!(recheck(ready(Ok(None))).await.unwrap_err().reason, Reason::Unauthenticated);
     }
 }

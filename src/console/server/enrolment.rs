@@ -11,10 +11,12 @@ const ALLOWED: [&str; 7] =
 
 /// Removes the roles of such a session, so that code which only looks at roles refuses it too.
 pub(crate) fn restrict(caller: Caller, passwords_enabled: bool) -> Caller {
-    if caller.must_set_up_two_factor && passwords_enabled {
+    if !passwords_enabled {
+        Caller { must_set_up_two_factor: false, has_assigned_password: false, ..caller }
+    } else if caller.must_set_up_two_factor {
         Caller { grants: Vec::new(), teams: Vec::new(), ..caller }
     } else {
-        Caller { must_set_up_two_factor: false, ..caller }
+        caller
     }
 }
 

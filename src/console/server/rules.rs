@@ -13,8 +13,10 @@ use crate::credential::Source;
 
 /// The fields of an answer that say what was made, set or removed, and why.
 const NAMES: [&str; 10] = ["id", "name", "email", "team", "role", "project", "access", "exposure", "act", "because"];
+/// The operations whose answer has a role that they never change. Their entry would read as if they had.
+const KEEP_THE_ROLE: [&str; 3] = ["changePerson", "resetTwoFactor", "changeTeam"];
 /// The fields of a request that hold only names, numbers and switches.
-const ASKED: [&str; 19] = [
+const ASKED: [&str; 21] = [
     "image",
     "from",
     "release",
@@ -29,6 +31,8 @@ const ASKED: [&str; 19] = [
     "rehearse",
     "dataFrom",
     "database",
+    "members",
+    "groups",
     "add",
     "remove",
     "number",
@@ -54,7 +58,7 @@ pub(crate) fn is_change(route: &Route) -> bool {
 
 /// Every change, whatever becomes of it, and every refusal. A path that ends in `/check` only previews a change.
 pub(crate) fn is_audited(route: &Route, failure: Option<Reason>) -> bool {
-    (is_change(route) && !route.path.ends_with("/check"))
+    (is_change(route) && !route.is_check())
         || matches!(failure, Some(Reason::Unauthenticated | Reason::Forbidden | Reason::TooMany))
 }
 
@@ -84,11 +88,16 @@ fn object(path: &str, parameters: &BTreeMap<String, String>) -> String {
     Vec::from_iter(segments).join("/")
 }
 
-/// Adds what a successful change has answered about its object, as ` name=value` for each of [`NAMES`].
+/// Adds what a successful change has answered about its object, as ` name=value`: first the details of a change
+/// of access, since a long entry is cut off, and then each of [`NAMES`].
 pub(crate) fn add_names(event: &mut AuditEvent, answer: &[u8]) {
     let answer: Value = bko_base::json::from_slice(answer).unwrap_or_default();
+    let details = access_details(&event.action, &answer);
+    add_fields(event, details.iter().map(|(name, value)| (*name, value)));
     let text = |name: &str| answer[name].as_str().filter(|text| !text.is_empty());
-    event.object.extend(NAMES.into_iter().filter_map(|name| Some(format!(" {name}={}", text(name)?))));
+    let keeps_role = KEEP_THE_ROLE.contains(&event.action.as_str());
+    let names = NAMES.into_iter().filter(|name| !keeps_role || *name != "role");
+    event.object.extend(names.filter_map(|name| Some(format!(" {name}={}", text(name)?))));
     if answer["deleteData"] == true {
         event.object.push_str(" deleteData=true");
     }
@@ -96,7 +105,34 @@ pub(crate) fn add_names(event: &mut AuditEvent, answer: &[u8]) {
         event.object.push_str(&format!(" revokedTokens={count}"));
     }
     if event.project.is_empty() {
-        event.project = text("project").unwrap_or_default().into();
+        event.project = text("project").or(answer["ceiling"]["project"].as_str()).unwrap_or_default().into();
+    }
+}
+
+/// What the answer of one of the console's own operations says about passwords, roles and a token's reach.
+fn access_details(action: &str, answer: &Value) -> Vec<(&'static str, Value)> {
+    let field = |name: &'static str| (name, answer[name].clone());
+    match action {
+        "addPerson" => vec![field("hasPassword")],
+        "changePerson" if answer["changed"][0].is_null() => vec![("changed", "nothing".into())],
+        "changePerson" => vec![field("changed")],
+        "addGrant" | "addMember" => vec![field("previousRole"), field("isNewPerson")],
+        "createToken" | "revokeToken" => vec![
+            ("limit", answer["ceiling"]["role"].as_str().unwrap_or("none").into()),
+            ("project", answer["ceiling"]["project"].clone()),
+            ("expires", answer["expiresAt"].as_str().and_then(|time| time.split('T').next()).into()),
+        ],
+        _ => Vec::new(),
+    }
+}
+
+/// Adds ` name=value` for each field that has a value.
+fn add_fields<'a>(event: &mut AuditEvent, fields: impl Iterator<Item = (&'static str, &'a Value)>) {
+    for (name, value) in fields {
+        let words = words(value);
+        if !words.is_empty() {
+            event.object.push_str(&format!(" {name}={words}"));
+        }
     }
 }
 
@@ -113,12 +149,7 @@ pub(crate) fn add_request(event: &mut AuditEvent, request: &[u8]) {
     ];
     // They come first, since a long entry is cut off.
     let fields = protections.into_iter().chain([("set", &keys)]);
-    for (name, value) in fields.chain(ASKED.map(|name| (name, &request[name]))) {
-        let words = words(value);
-        if !words.is_empty() {
-            event.object.push_str(&format!(" {name}={words}"));
-        }
-    }
+    add_fields(event, fields.chain(ASKED.map(|name| (name, &request[name]))));
 }
 
 /// Adds what a socket was opened for. Of a command that is only the program, since its arguments may hold a secret.
@@ -181,11 +212,35 @@ mod tests {
     }
 
     #[test]
+    fn a_change_of_access_is_named_by_what_it_has_changed() {
+        let token = r#"{"token": "shp_1_secret", "expiresAt": "2027-04-01T08:00:00Z",
+            "ceiling": {"role": "developer", "project": "shop"}}"#;
+        for (action, answer, want, project) in [
+            (
+                "changePerson",
+                r#"{"email": "a@x", "role": "owner", "changed": ["password"]}"#,
+                " changed=password email=a@x",
+                "",
+            ),
+            ("changePerson", r#"{"changed": []}"#, " changed=nothing", ""),
+            ("addPerson", r#"{"role": "owner", "hasPassword": true}"#, " hasPassword=true role=owner", ""),
+            ("addMember", r#"{"role": "viewer", "previousRole": "admin"}"#, " previousRole=admin role=viewer", ""),
+            ("createToken", token, " limit=developer project=shop expires=2027-04-01", "shop"),
+            ("revokeToken", r#"{"name": "ci"}"#, " limit=none name=ci", ""),
+        ] {
+            let mut event = AuditEvent { action: action.into(), ..AuditEvent::default() };
+            add_names(&mut event, answer.as_bytes());
+            assert_eq!([event.object, event.project], [want, project]);
+        }
+    }
+
+    #[test]
     fn a_request_is_told_by_names_and_numbers_and_never_by_a_value() {
         for (request, want) in [
             (r#"{"set": {"A": "hunter2", "B": ""}, "unset": ["C", "D=hunter2"]}"#, " set=A,B unset=C,…"),
             (r#"{"processes": {"web": 3, "worker": 0}, "note": "hunter2"}"#, " processes=web:3,worker:0"),
             (r#"{"image": "shop:2", "settings": {"env": [{"value": "hunter2"}]}}"#, " image=shop:2"),
+            (r#"{"members": ["a@x.org", "b@x.org"], "groups": ["sre"]}"#, " members=a@x.org,b@x.org groups=sre"),
             (r#"{"hosts": ["a.test"], "key": "hunter2"}"#, " hosts=a.test"),
             (r#"{"password": "hunter2", "disabled": true, "release": null, "add": []}"#, " disabled=true"),
             (

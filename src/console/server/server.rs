@@ -75,12 +75,12 @@ struct Parts {
 
 impl Parts {
     fn start(server: &Server, settings: &Settings, parts: &[Part], registry: &mut Registry) -> anyhow::Result<Self> {
-        let mut all = Self::default();
+        let (mut all, log_keeper) = (Self::default(), bko_api::LogKeeperSlot::default());
         for (family, settings) in &settings.parts {
             let Some(part) = parts.iter().find(|part| part.family == family) else {
                 bail!("parts: this executable has no family \"{family}\"");
             };
-            let host = Host { server, settings, registry: &mut *registry };
+            let host = Host { server, settings, registry: &mut *registry, log_keeper: log_keeper.clone() };
             let running = (part.start)(host).with_context(|| format!("parts.{family}"))?;
             all.states.insert(part.family, running.state);
             all.work.push(running.work);

@@ -11,7 +11,7 @@
 //! | `device` | the command line, by a code that a browser confirms |
 //! | `edge`, `handover`, `identity` | the check before an app, the way to its cookie, and what it is told |
 //! | `oversize` | requests with very many cookies |
-//! | `state`, `visit`, `browser`, `pages`, `keys` | what they share |
+//! | `state`, `visit`, `browser`, `pages`, `keys`, `user_agent` | what they share |
 
 mod attempts;
 mod browser;
@@ -33,6 +33,7 @@ mod session;
 pub(crate) mod state;
 mod totp;
 mod two_factor;
+mod user_agent;
 mod visit;
 
 use std::sync::Arc;

@@ -47,14 +47,15 @@ struct Queue {
     is_away: bool,
 }
 
-/// An event that has only its actor.
-pub(crate) fn by(caller: &Caller) -> AuditEvent {
+/// Names the caller in an event, with the credential that it has used.
+pub(crate) fn attribute(event: &mut AuditEvent, caller: &Caller) {
     let credential = match caller.credential {
         Credential::AdminToken => "admin-token",
         Credential::Session => "session",
         Credential::Token => "token",
     };
-    AuditEvent { actor: caller.actor().into(), credential: credential.into(), ..AuditEvent::default() }
+    (event.actor, event.credential) = (caller.actor().into(), credential.into());
+    (event.token_id, event.token_name) = caller.token.clone().map(|token| (token.id, token.name)).unwrap_or_default();
 }
 
 impl Trail {
@@ -78,8 +79,9 @@ impl Trail {
 
     /// Returns how many entries are written once this one is.
     fn keep(&self, event: AuditEvent) -> usize {
-        let AuditEvent { actor, credential, action, object, project, source, outcome, .. } = &event;
-        tracing::info!(actor, credential, action, object, project, source, outcome, "audit");
+        let AuditEvent { actor, credential, action, object, project, source, outcome, token_id, token_name, .. } =
+            &event;
+        tracing::info!(actor, credential, action, object, project, source, outcome, token_id, token_name, "audit");
         let mut number = 0;
         if self.store.is_some() {
             self.queue.send_modify(|queue| {

@@ -13,11 +13,13 @@ use crate::{Hash, Outcome, Store};
 
 /// Those of person `$1`, who asks with session `$2`. The edge's sessions are parts of a browser's.
 const OPEN: &str = r#"
-  SELECT id::text AS key, id, kind, id = $2::uuid AS "isCurrent", created_at AS "createdAt", expires_at AS "expiresAt",
+  SELECT id::text AS key, id, kind, device, source, id = $2::uuid AS "isCurrent",
+    created_at AS "createdAt", expires_at AS "expiresAt",
     ARRAY(SELECT DISTINCT split_part(edge.host, '/', 1) FROM sessions edge WHERE edge.parent = s.id ORDER BY 1) AS hosts
   FROM sessions s WHERE person = $1::uuid AND parent IS NULL AND expires_at > now()"#;
 
-const COLUMNS: Columns = Columns { searched: "kind, hosts", sorted: &["kind", "createdAt", "expiresAt"] };
+const COLUMNS: Columns =
+    Columns { searched: "kind, device, source, hosts", sorted: &["kind", "createdAt", "expiresAt"] };
 
 const END_OTHERS: &str = "
   DELETE FROM sessions WHERE person = $1::uuid AND id <> $2::uuid AND parent IS NULL AND expires_at > now() RETURNING id";

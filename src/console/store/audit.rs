@@ -15,16 +15,18 @@ use crate::{Outcome, Store};
 
 const HEAD: &str = "SELECT sequence, hash FROM audit_head";
 
-const APPEND: &str = "
-  INSERT INTO audit (sequence, time, actor, credential, action, object, project, source, outcome, previous, hash)
-  SELECT sequence, time, actor, credential, action, object, project, source, outcome, previous, hash
-  FROM json_populate_recordset(NULL::audit, $1::json)";
+const APPEND: &str = r#"
+  INSERT INTO audit (
+    sequence, time, actor, credential, action, object, project, source, outcome, "tokenId", "tokenName", previous, hash)
+  SELECT
+    sequence, time, actor, credential, action, object, project, source, outcome, "tokenId", "tokenName", previous, hash
+  FROM json_populate_recordset(NULL::audit, $1::json)"#;
 
-const NEWEST: &str = "
+const NEWEST: &str = r#"
   SELECT * FROM audit
   WHERE sequence < $1 AND ($2 IS NULL OR actor = $2) AND ($3 IS NULL OR action = $3) AND ($4 IS NULL OR project = $4)
-    AND ($5 IS NULL OR outcome = $5) AND ($6 IS NULL OR time >= $6::timestamptz)
-  ORDER BY sequence DESC LIMIT $7";
+    AND ($5 IS NULL OR outcome = $5) AND ($6 IS NULL OR time >= $6::timestamptz) AND ($7 IS NULL OR "tokenId" = $7)
+  ORDER BY sequence DESC LIMIT $8"#;
 
 const OLDEST: &str = "SELECT * FROM audit WHERE sequence > $1 AND sequence <= $2 ORDER BY sequence LIMIT 1000";
 
@@ -85,17 +87,20 @@ impl Store {
 
     /// Entries, the newest first.
     pub async fn audit(&self, query: &AuditQuery) -> Outcome<Page<AuditEntry>> {
-        let AuditQuery { actor, action, project, outcome, since, after, limit } = query;
-        for (field, text) in [("actor", actor), ("action", action), ("project", project), ("outcome", outcome)] {
-            valid::line(field, text.as_deref().unwrap_or_default(), LONGEST_FIELD)?;
+        let AuditQuery { actor, action, project, outcome, token_id, since, after, limit } = query;
+        // A pasted value often ends in a space, which no stored one does.
+        let filters = [actor, action, project, outcome, token_id].map(|text| text.as_deref().map(str::trim));
+        for (field, text) in ["actor", "action", "project", "outcome", "tokenId"].into_iter().zip(filters) {
+            valid::line(field, text.unwrap_or_default(), LONGEST_FIELD)?;
         }
+        let [actor, action, project, outcome, token_id] = filters;
         let before = after.as_deref().map_or(Ok(i64::MAX), str::parse);
         let before = before
             .map_err(|_| Problem::new(Reason::Invalid, "after: expected the `next` value of the previous page"))?;
         let (size, since) = (page::size(*limit)?, since.map(|since| since.max(Timestamp::UNIX_EPOCH).to_string()));
-        let (actor, most) = (actor.as_deref().map(str::to_ascii_lowercase), i64::from(size) + 1);
+        let (actor, most) = (actor.map(str::to_ascii_lowercase), i64::from(size) + 1);
         let db = self.begin().await?;
-        let entries = db.all(NEWEST, &[&before, &actor, action, project, outcome, &since, &most]).await?;
+        let entries = db.all(NEWEST, &[&before, &actor, &action, &project, &outcome, &since, &token_id, &most]).await?;
         db.commit(Page::of(entries, size, |entry: &AuditEntry| entry.sequence.to_string())).await
     }
 

@@ -9,7 +9,8 @@ use sha2::{Digest as _, Sha256};
 use crate::{Outcome, Store};
 
 const CALLER: &str = r#"
-  SELECT credential, p.id, email, name, ceiling, "recordsUse",
+  SELECT credential, p.id, email, name, ceiling, token, "recordsUse",
+    credential = 'session' AND password_is_assigned AS "hasAssignedPassword",
     credential = 'session' AND password_hash IS NOT NULL AND totp_key IS NULL
       AND (SELECT requires_two_factor FROM workspace) AS "mustSetUpTwoFactor",
     ARRAY(SELECT t.name FROM belonging b JOIN teams t ON t.id = b.team WHERE b.person = p.id ORDER BY 1) AS teams,
@@ -17,11 +18,12 @@ const CALLER: &str = r#"
           WHERE holder = ANY(p.id || ARRAY(SELECT team FROM belonging WHERE person = p.id))
           GROUP BY project, role ORDER BY project, role) AS grants
   FROM people p JOIN (
-    SELECT 'session' AS credential, person, NULL::json AS ceiling, false AS "recordsUse" FROM sessions
-    WHERE hash = $1 AND kind = $2 AND host = $3 AND expires_at > now()
+    SELECT 'session' AS credential, person, NULL::json AS ceiling, NULL::json AS token, false AS "recordsUse"
+    FROM sessions WHERE hash = $1 AND kind = $2 AND host = $3 AND expires_at > now()
     UNION ALL
-    SELECT 'token', person, ceiling, coalesce(used_at < now() - interval '1 minute', true) FROM tokens
-    WHERE hash = $1 AND $2 = 'command-line' AND expires_at > now()
+    SELECT 'token', person, ceiling, json_build_object('id', tokens.id, 'name', tokens.name),
+      coalesce(used_at < now() - interval '1 minute', true)
+    FROM tokens WHERE hash = $1 AND $2 = 'command-line' AND expires_at > now()
   ) shown ON shown.person = p.id
   WHERE NOT disabled"#;
 

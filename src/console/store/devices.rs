@@ -7,7 +7,7 @@ use bko_base::printable;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::sessions::{COMMAND_LINE, Session};
+use crate::sessions::{COMMAND_LINE, Origin, Session};
 use crate::{Hash, Outcome, Store, credentials};
 
 /// Anybody may ask for codes. These many may be open, from one address and in all.
@@ -29,6 +29,8 @@ const DECIDE: &str = "
   WHERE user_code = $1 AND NOT decided AND expires_at > now() RETURNING id";
 
 const WAITS: &str = "SELECT decided, person FROM device_codes WHERE hash = $1 AND expires_at > now()";
+
+const REDEEM: &str = "DELETE FROM device_codes WHERE hash = $1 RETURNING name AS device, source";
 
 /// A command line that waits for a person's decision.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -96,10 +98,9 @@ impl Store {
             Some(Code { person: Some(person), .. }) => person,
         };
         let db = self.begin_alone().await?;
-        if !db.run("DELETE FROM device_codes WHERE hash = $1 RETURNING id", &[&hash.0]).await? {
-            return db.commit(DeviceStatus::Expired).await;
-        }
-        let Session { secret, email, expires_at } = db.start_session(&person, COMMAND_LINE).await?;
+        let origin: Option<Origin> = db.first(REDEEM, &[&hash.0]).await?;
+        let Some(origin) = origin else { return db.commit(DeviceStatus::Expired).await };
+        let Session { secret, email, expires_at } = db.start_session(&person, COMMAND_LINE, &origin).await?;
         db.commit(DeviceStatus::Approved { token: secret, email, expires_at }).await
     }
 }

@@ -49,6 +49,13 @@ impl Store {
         db.commit(page).await
     }
 
+    /// The role that this grant would replace.
+    pub async fn replaced_role(&self, project: Option<&str>, new: &NewMember) -> Outcome<Option<Role>> {
+        let (new, db) = (new.checked(project)?, self.begin().await?);
+        let role = db.role_of(project, &new).await?;
+        db.commit(role).await
+    }
+
     /// Grants a role in a project, or with `None` on the whole platform. It replaces the role that was held there.
     pub async fn grant(&self, by: &Caller, project: Option<&str>, new: &NewMember) -> Outcome<Member> {
         let new = new.checked(project)?;
@@ -114,9 +121,10 @@ impl Transaction {
         self.one(&format!("{MEMBERS} AND holder = $2::uuid"), &[&project, &person.or(team)]).await
     }
 
-    /// Whether the person or the team has a role there.
-    pub(crate) async fn has_role(&self, project: Option<&str>, new: &NewMember) -> Outcome<bool> {
+    /// The role that the person or the team has there.
+    pub(crate) async fn role_of(&self, project: Option<&str>, new: &NewMember) -> Outcome<Option<Role>> {
         let sql = format!("{MEMBERS} AND (email = $2 OR t.name = $3)");
-        self.run(&sql, &[&project.unwrap_or_default(), &new.email, &new.team]).await
+        let held: Option<Member> = self.first(&sql, &[&project.unwrap_or_default(), &new.email, &new.team]).await?;
+        Ok(held.map(|held| held.role))
     }
 }

@@ -49,7 +49,7 @@ impl Transaction {
         if member.role == Role::Owner {
             return Err(Problem::new(Reason::Refused, "only an owner can grant the role owner"));
         }
-        if self.has_role(project, &member).await? {
+        if self.role_of(project, &member).await?.is_some() {
             return Err(Problem::new(Reason::Refused, "a role is already granted there"));
         }
         self.grant(project, &member).await.map(drop)

@@ -13,6 +13,7 @@
 //! | `account` | a person's groups, and where the person is signed in |
 //! | `lifetimes` | which project of a name a role or a token belongs to |
 //! | `audit` | what they did |
+//! | `receipts` | the results of the dashboard's forms |
 //! | `database`, `dump`, `load`, `admitted`, `kept` | the database as a whole, and the dump that is kept before a migration |
 
 mod account;
@@ -32,6 +33,7 @@ mod lifetimes;
 mod list;
 mod load;
 mod people;
+mod receipts;
 mod schema;
 mod sessions;
 mod teams;
@@ -52,7 +54,7 @@ use deadpool_postgres::Pool;
 pub use devices::Device;
 pub use dump::Summary;
 pub use load::Loaded;
-pub use sessions::{Identity, Login, Session};
+pub use sessions::{Identity, Login, Origin, Session};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 pub use two_factor::{SecondFactor, TotpKey};
 
@@ -71,11 +73,12 @@ const OF_STRANGERS: usize = address::CONNECTIONS / 2;
 
 const LOCK_WORKSPACE: &str = "SELECT FROM workspace FOR UPDATE";
 
-const SWEEP: [&str; 5] = [
+const SWEEP: [&str; 6] = [
     "DELETE FROM sessions WHERE expires_at < now()",
     "DELETE FROM device_codes WHERE expires_at < now()",
     "DELETE FROM edge_codes WHERE expires_at < now()",
     "DELETE FROM failed_sign_ins WHERE expires_at < now()",
+    "DELETE FROM _bko_receipts WHERE expires_at < now()",
     // Until then its owner can see why it has stopped working.
     "DELETE FROM tokens WHERE expires_at < now() - interval '30 days'",
 ];

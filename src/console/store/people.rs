@@ -92,7 +92,8 @@ impl Store {
             db.grant(None, member).await?;
         }
         let person = db.person(&email).await?;
-        if password_hash.is_some() {
+        // The first owner has chosen their own.
+        if password_hash.is_some() && !is_first {
             db.note_password(by, &person.id).await?;
         }
         db.commit(person).await
@@ -125,7 +126,7 @@ impl Store {
         let tokens = db.settle_tokens(&before.id, replaces_sign_in).await?;
         db.keep_an_owner(&before).await?;
         let person = db.person(&before.id).await?;
-        db.commit(ChangedPerson { person, tokens }).await
+        db.commit(ChangedPerson::new(&before, person, password_hash.is_some(), tokens)).await
     }
 
     /// Removes a person with all grants, tokens and sessions. The audit trail keeps the address.
@@ -165,9 +166,11 @@ impl Transaction {
 
     /// Who sets a password can sign in with it. One that an owner sets is no longer lent.
     async fn note_password(&self, by: &Caller, person: &str) -> Outcome<()> {
+        let is_assigned = by.id.as_deref() != Some(person);
+        self.run("UPDATE people SET password_is_assigned = $2 WHERE id = $1::uuid", &[&person, &is_assigned]).await?;
         if by.may(Right::ManageOwners, None) {
             self.run("UPDATE people SET password_is_lent = false WHERE id = $1::uuid", &[&person]).await?;
-        } else if by.id.as_deref() != Some(person) {
+        } else if is_assigned {
             self.run("UPDATE people SET password_is_lent = true WHERE id = $1::uuid", &[&person]).await?;
         }
         Ok(())

@@ -16,10 +16,12 @@ pub(crate) const NAME: &str = "bko_console";
 pub(crate) type File = (&'static str, &'static str);
 
 /// The version is their number. Each is one transaction, and only adds: the release before still serves while it runs.
-pub(crate) const FILES: [File; 3] = [
+pub(crate) const FILES: [File; 5] = [
     ("people", include_str!("migrations/0001_people.sql")),
     ("two_factor", include_str!("migrations/0002_two_factor.sql")),
     ("lifetimes", include_str!("migrations/0003_lifetimes.sql")),
+    ("origins", include_str!("migrations/0004_origins.sql")),
+    ("receipts", include_str!("migrations/0005_receipts.sql")),
 ];
 
 /// The first version that stores the keys of authenticator apps.
@@ -83,7 +85,8 @@ mod tests {
         };
         assert_eq!(
             migrations(&FILES).iter().map(facts).collect::<Vec<_>>(),
-            ["aebfc1e53138ea93", "d676382da4f64da0", "ccc6f0aca47b95cf"].map(|checksum| (1, checksum.to_owned()))
+            ["aebfc1e53138ea93", "d676382da4f64da0", "ccc6f0aca47b95cf", "7a283e1b3849c7d6", "35a4bc1d8c1005c6"]
+                .map(|checksum| (1, checksum.to_owned()))
         );
     }
 }

@@ -11,8 +11,8 @@ use crate::transaction::Transaction;
 use crate::{Hash, Outcome, Store, credentials};
 
 const START: &str = "
-  INSERT INTO sessions (hash, person, kind, expires_at)
-  SELECT $1, id, $3, now() + $4 * interval '1 hour' FROM people WHERE id = $2::uuid AND NOT disabled
+  INSERT INTO sessions (hash, person, kind, expires_at, device, source)
+  SELECT $1, id, $3, now() + $4 * interval '1 hour', $5, $6 FROM people WHERE id = $2::uuid AND NOT disabled
   RETURNING expires_at, (SELECT email FROM people WHERE id = person)";
 
 const END: &str = "DELETE FROM sessions WHERE id IN (SELECT coalesce(parent, id) FROM sessions WHERE hash = $1)";
@@ -20,6 +20,8 @@ const END: &str = "DELETE FROM sessions WHERE id IN (SELECT coalesce(parent, id)
 const LOGIN: &str = "SELECT id AS person, password_hash AS hash FROM people WHERE email = $1 AND password_hash IS NOT NULL AND NOT disabled";
 
 const STILL: &str = "SELECT FROM people WHERE id = $1::uuid AND password_hash = $2 AND NOT disabled";
+
+const CHANGE_PASSWORD: &str = "UPDATE people SET password_hash = $2, password_is_assigned = false WHERE id = $1::uuid";
 
 /// The person of this account, and the person of this address.
 const CANDIDATES: &str = "
@@ -66,6 +68,15 @@ pub struct Identity {
     pub groups: Vec<String>,
 }
 
+/// Where a session signs in from. The first [`LONGEST_NAME`] characters of each text are stored, as a printable line.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Origin {
+    /// The browser or the machine, as the client claims.
+    pub device: String,
+    /// The client's address.
+    pub source: String,
+}
+
 /// A session that has just begun.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Session {
@@ -102,13 +113,13 @@ impl Store {
     }
 
     /// Begins a browser's session for somebody whose password has been verified, and who has no second factor.
-    pub async fn start_session(&self, login: &Login) -> Outcome<Session> {
+    pub async fn start_session(&self, login: &Login, origin: &Origin) -> Outcome<Session> {
         let db = self.begin_as(login).await?;
         if db.has_second_factor(&login.person).await? {
             let problem = Problem::new(Reason::Unauthenticated, "this account also needs a two-factor code");
             return Err(problem.hint("sign in again"));
         }
-        let session = db.start_session(&login.person, BROWSER).await?;
+        let session = db.start_session(&login.person, BROWSER, origin).await?;
         db.commit(session).await
     }
 
@@ -116,7 +127,7 @@ impl Store {
     /// person's tokens.
     pub async fn change_password(&self, login: &Login, new_hash: &str, revoke: bool) -> Outcome<TokenCounts> {
         let db = self.begin_as(login).await?;
-        db.run("UPDATE people SET password_hash = $2 WHERE id = $1::uuid", &[&login.person, &new_hash]).await?;
+        db.run(CHANGE_PASSWORD, &[&login.person, &new_hash]).await?;
         db.end_sessions(&login.person).await?;
         let tokens = db.settle_tokens(&login.person, revoke).await?;
         db.commit(tokens).await
@@ -132,7 +143,7 @@ impl Store {
     }
 
     /// Begins a browser's session for the person of this account, else of this address, else a new one without grants.
-    pub async fn start_provider_session(&self, identity: &Identity) -> Outcome<Session> {
+    pub async fn start_provider_session(&self, identity: &Identity, origin: &Origin) -> Outcome<Session> {
         let Identity { issuer, subject, .. } = identity;
         valid::filled("issuer", issuer, LONGEST_LINE)?;
         valid::filled("subject", subject, LONGEST_LINE)?;
@@ -150,7 +161,7 @@ impl Store {
             }
         };
         db.run(LINK, &[&person, issuer, subject, &email, &name, &groups]).await?;
-        let session = db.start_session(&person, BROWSER).await?;
+        let session = db.start_session(&person, BROWSER, origin).await?;
         db.commit(session).await
     }
 
@@ -189,10 +200,16 @@ impl Store {
 }
 
 impl Transaction {
-    pub(crate) async fn start_session(&self, person: &str, Kind(kind, hours): Kind) -> Outcome<Session> {
+    pub(crate) async fn start_session(
+        &self,
+        person: &str,
+        Kind(kind, hours): Kind,
+        origin: &Origin,
+    ) -> Outcome<Session> {
         // By the prefix, the edge knows it for ours and keeps it from apps.
         let (secret, hash) = credentials::secret(PREFIX)?;
-        let session: Option<Session> = self.first(START, &[&hash.0, &person, &kind, &hours]).await?;
+        let [device, source] = [&origin.device, &origin.source].map(|text| printable::line(text, LONGEST_NAME));
+        let session: Option<Session> = self.first(START, &[&hash.0, &person, &kind, &hours, &device, &source]).await?;
         let disabled =
             || Problem::new(Reason::Forbidden, "this account is disabled").hint("ask an administrator to enable it");
         let session = session.ok_or_else(disabled)?;

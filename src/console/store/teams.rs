@@ -114,16 +114,18 @@ fn checked(change: &TeamChange, add: &str) -> Outcome<TeamChange> {
     let invalid = |error: String| Problem::new(Reason::Invalid, error);
     let groups = change.groups.as_deref().unwrap_or_default();
     if groups.len() > MOST_GROUPS {
-        return Err(invalid(format!("groups: expected at most {MOST_GROUPS}")));
+        return Err(invalid(format!("groups: expected at most {MOST_GROUPS} groups")));
     }
     groups.iter().try_for_each(|group| valid::filled("groups", group, LONGEST_LINE))?;
     valid::line("description", change.description.as_deref().unwrap_or_default(), LONGEST_LINE)?;
     let emails = |field: &str, all: &[String]| -> Outcome<Vec<String>> {
         if all.len() > MOST_MEMBERS {
-            return Err(invalid(format!("{field}: expected at most {MOST_MEMBERS}")));
+            return Err(invalid(format!("{field}: expected at most {MOST_MEMBERS} email addresses")));
         }
-        let one = |(at, text): (_, &String)| valid::email(text).map_err(|why| invalid(format!("{field}[{at}]: {why}")));
-        all.iter().enumerate().map(one).collect()
+        let refusal = |number: usize| {
+            invalid(format!("{field}: expected email addresses such as ada@example.org, but entry {number} is not one"))
+        };
+        all.iter().enumerate().map(|(at, text)| valid::email(text).map_err(|_| refusal(at + 1))).collect()
     };
     let (add, remove) = (emails(add, &change.add)?, emails("remove", &change.remove)?);
     if let Some(email) = add.iter().find(|email| remove.contains(email)) {

@@ -73,7 +73,7 @@ impl Store {
         let (token, hash) = credentials::secret(&format!("{PREFIX}{id}_"))?;
         db.run(ADD, &[&id, &hash.0, &person, &new.name, &ceiling, &days]).await?;
         let about = db.one(&format!("{TOKENS} AND t.id = $2::uuid"), &[&person, &id]).await?;
-        db.commit(IssuedToken { token, about }).await
+        db.commit(IssuedToken::new(token, about, by)).await
     }
 
     /// Ends a token, if it is the caller's own or the caller may change its person.
@@ -122,8 +122,7 @@ fn ceiling(Grant { role, project }: &Grant) -> Outcome<String> {
     if let Some(project) = project {
         valid::label("ceiling.project", project)?;
         if role.is_of_platform() {
-            let error =
-                format!("ceiling: the role {} applies to all projects, so it cannot be limited to one", role.as_str());
+            let error = format!("the role {} applies to all projects, so it cannot be limited to one", role.as_str());
             return Err(Problem::new(Reason::Invalid, error));
         }
     }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use crate::cipher::{self, Cipher};
 use crate::sessions::BROWSER;
 use crate::transaction::Transaction;
-use crate::{Hash, LOCK_WORKSPACE, Login, Outcome, Session, Store, credentials};
+use crate::{Hash, LOCK_WORKSPACE, Login, Origin, Outcome, Session, Store, credentials};
 
 const STATE: &str = r#"
   SELECT totp_key IS NOT NULL AS enabled, totp_enabled_at AS "enabledAt",
@@ -156,9 +156,14 @@ impl Store {
     }
 
     /// Starts a browser's session. `None` means that the second factor is wrong or used.
-    pub async fn start_two_factor_session(&self, login: &Login, factor: &SecondFactor) -> Outcome<Option<Session>> {
+    pub async fn start_two_factor_session(
+        &self,
+        login: &Login,
+        factor: &SecondFactor,
+        origin: &Origin,
+    ) -> Outcome<Option<Session>> {
         let Some(db) = self.begin_with(login, factor).await? else { return Ok(None) };
-        let session = db.start_session(&login.person, BROWSER).await?;
+        let session = db.start_session(&login.person, BROWSER, origin).await?;
         db.commit(Some(session)).await
     }
 

@@ -17,6 +17,9 @@ const PERIODS: usize = 8;
 /// A period outlasts its routes, because the end of a build is noticed after its release.
 const KEPT: SignedDuration = SignedDuration::from_mins(5);
 
+/// A client that cannot reach its daemon yet releases the route, and asks again within this time.
+const RETRY_GAP: SignedDuration = SignedDuration::from_secs(20);
+
 /// The longest subject, in characters.
 pub const SUBJECT: usize = 200;
 
@@ -93,8 +96,8 @@ pub fn settle(status: &mut BuildProjectStatus, now: Timestamp) {
     }
 }
 
-/// Adds the caller and the route's wait to a build.
-pub fn attribute(periods: &[Period], mut build: EndedBuild) -> EndedBuild {
+/// Adds the caller and the route's wait to a build. `others` are the builds that have ended lately.
+pub fn attribute(periods: &[Period], others: &[EndedBuild], mut build: EndedBuild) -> EndedBuild {
     let Some(began) = build.started.as_ref().map(|started| started.0) else { return build };
     let covers = |period: &&Period| period.first.0 <= began && period.until.as_ref().is_none_or(|end| began <= end.0);
     let mut covering = periods.iter().filter(covers);
@@ -102,9 +105,30 @@ pub fn attribute(periods: &[Period], mut build: EndedBuild) -> EndedBuild {
     build.by = latest.by.clone().filter(|_| covering.all(|period| period.by == latest.by));
     if let Some(insight) = &mut build.insight {
         // The phase may be written after the route was answered.
-        insight.charge_wait(latest.waited_ms.unwrap_or(i64::MAX).min(millis(latest.first.0, began)));
+        let own = latest.waited_ms.unwrap_or(i64::MAX).min(millis(latest.first.0, began));
+        insight.charge_wait(own + millis(waiting_since(periods, others, latest), latest.first.0));
     }
     build
+}
+
+/// When the caller began to wait for the daemon. That can be with an earlier route, which it has released without a
+/// build: a daemon is reported ready a moment before a client can reach it.
+fn waiting_since(periods: &[Period], builds: &[EndedBuild], route: &Period) -> Timestamp {
+    let (mut since, mut next) = (route.first.0, route.first.0);
+    for earlier in periods.iter().rev().filter(|it| it.by.is_some() && it.by == route.by && it.first.0 < route.first.0)
+    {
+        let is_retried =
+            earlier.until.as_ref().is_some_and(|end| end.0 <= next && next.duration_since(end.0) <= RETRY_GAP);
+        let mut starts = builds.iter().filter_map(|build| build.started.as_ref());
+        if !is_retried || starts.any(|start| (earlier.first.0..next).contains(&start.0)) {
+            break;
+        }
+        next = earlier.first.0;
+        if earlier.waited_ms != Some(0) {
+            since = next;
+        }
+    }
+    since
 }
 
 fn is_warm(status: &BuildProjectStatus) -> bool {
@@ -120,4 +144,46 @@ fn millis(from: Timestamp, to: Timestamp) -> i64 {
 pub fn micro(time: Timestamp) -> MicroTime {
     let down = TimestampRound::new().smallest(Unit::Microsecond).mode(RoundMode::Floor);
     time.round(down).unwrap_or(time).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> MicroTime {
+        micro(Timestamp::from_second(1_800_000_000 + second).unwrap())
+    }
+
+    fn period(who: &str, first: i64, until: i64, waited_ms: i64) -> Period {
+        let (by, waited_ms) = (Some(Caller::new("kubernetes", who)), Some(waited_ms));
+        Period { by, first: at(first), last: at(first), until: Some(at(until)), waited_ms }
+    }
+
+    fn build(second: i64) -> EndedBuild {
+        EndedBuild {
+            reference: second.to_string(),
+            started: Some(at(second)),
+            completed: at(second),
+            steps_total: 0,
+            steps_cached: 0,
+            steps_completed: 0,
+            error: String::new(),
+            insight: Some(Box::default()),
+            by: None,
+        }
+    }
+
+    #[test]
+    fn a_build_is_charged_the_wait_of_the_routes_that_its_client_gave_up() {
+        let waited = |earlier: &[Period], others: &[EndedBuild]| {
+            let periods = [earlier, &[period("shop", 60, 90, 0)]].concat();
+            attribute(&periods, others, build(61)).insight.unwrap().waited_ms
+        };
+        let cold = [period("shop", 0, 55, 54_000), period("shop", 56, 57, 0)];
+        assert_eq!([waited(&cold[..1], &[]), waited(&cold, &[build(61)])], [60_000, 60_000]);
+        assert_eq!(waited(&cold, &[build(56)]), 0, "an earlier build was charged that wait");
+        assert_eq!(waited(&cold[1..], &[]), 0, "the daemon was warm");
+        assert_eq!(waited(&[period("other", 0, 55, 54_000)], &[]), 0);
+        assert_eq!(waited(&[period("shop", 0, 30, 29_000)], &[]), 0, "that client has given up");
+    }
 }

@@ -23,7 +23,7 @@ use crate::settings::Settings;
 use crate::status_ops::Outcome;
 use crate::volume;
 use state::created;
-pub use state::{EMPTIED, blocks_builds, emptied, pending, source};
+pub use state::{EMPTIED, blocks_builds, emptied, empty_since, pending, source};
 
 /// One change to `status.discard`. The controller's changes name the discard that they were decided for.
 #[derive(Clone, Debug, PartialEq)]

@@ -17,7 +17,7 @@ use crate::provisioner::project::{
 };
 use crate::settings::Settings;
 use crate::status::{DEGRADED, PROGRESSING, READY};
-use crate::{tenancy, volume};
+use crate::{discard, tenancy, volume};
 
 /// What is known of a project.
 #[derive(Clone, Copy, Debug)]
@@ -132,6 +132,7 @@ pub fn detail(known: Known<'_>, endpoint: String, settings: &Settings, now: Time
         idle_seconds: lifecycle::effective_idle(project, settings, now).as_secs(),
         cache_volume_gi: u32::try_from(project.spec.cache_volume_gi).unwrap_or(0),
         last_snapshot: Some(status.last_snapshot.clone()).filter(|name| !name.is_empty()),
+        emptied: discard::empty_since(project),
         buildkit: told.map(|told| told.buildkit.clone()).filter(|buildkit| !buildkit.version.is_empty()),
         conditions: conditions.collect(),
         builds: ended(project, &status, told),
@@ -218,7 +219,7 @@ fn ended(project: &BuildProject, status: &BuildProjectStatus, told: Option<&Comp
     let others = others.filter_map(remember).filter_map(|build| {
         // The callers of older builds may be forgotten in part.
         let is_new = noted.last().is_none_or(|oldest| oldest.completed.0 < build.completed.0);
-        remembered(&if is_new { callers::attribute(&status.callers, build) } else { build })
+        remembered(&if is_new { callers::attribute(&status.callers, noted, build) } else { build })
     });
     let mut builds: Vec<FinishedBuild> = noted.iter().filter_map(remembered).chain(others).collect();
     builds.sort_by_key(|build| Reverse(build.completed));

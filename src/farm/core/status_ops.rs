@@ -295,7 +295,8 @@ fn remember_builds(status: &mut BuildProjectStatus, ended: &Ended) -> Outcome {
     let known = |builds: &[EndedBuild], build: &EndedBuild| builds.iter().any(|b| b.reference == build.reference);
     let mut builds = status.last_builds.clone();
     let new = ended.builds.iter().filter(|build| !known(&status.last_builds, build));
-    builds.extend(new.map(|build| callers::attribute(&status.callers, build.clone())));
+    let all = Vec::from_iter(status.last_builds.iter().chain(&ended.builds).cloned());
+    builds.extend(new.map(|build| callers::attribute(&status.callers, &all, build.clone())));
     builds.sort_by_key(|build| std::cmp::Reverse(build.completed.0));
     builds.truncate(LAST_BUILDS);
     if builds.iter().all(|build| known(&status.last_builds, build)) {

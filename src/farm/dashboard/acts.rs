@@ -26,6 +26,10 @@ pub struct ActRequest {
 #[derive(Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "FarmActDone")]
 pub struct ActDone {
+    /// The repository that the project builds. It may be empty.
+    pub name: String,
+    /// The app that it builds, if any.
+    pub project: Option<String>,
     /// Which.
     pub act: Act,
     /// Why, as the audit trail has it.
@@ -52,7 +56,12 @@ pub(crate) async fn act(call: Call, ActRequest { act, because }: ActRequest) -> 
     // One host has no audit trail but its log.
     tracing::info!(project.key = project.key, ?act, because, "an administrator acts on a project");
     let Acted { message, handle } = state.0.act(&project, act).await?;
-    Ok(ActDone { act, because, message, handle })
+    Ok(ActDone { project: app(&project.repo), name: project.repo, act, because, message, handle })
+}
+
+/// An app's repository is `apps/app-NAME/build-ID`.
+fn app(repo: &str) -> Option<String> {
+    repo.strip_prefix("apps/app-")?.split('/').next().map(str::to_owned)
 }
 
 pub(crate) fn reason(given: &str) -> Outcome<String> {
@@ -66,6 +75,11 @@ pub(crate) fn reason(given: &str) -> Outcome<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_builder_of_an_app_is_audited_under_that_app() {
+        assert_eq!(["apps/app-shop/build-1", "github.com/acme/shop"].map(app), [Some("shop".to_owned()), None]);
+    }
 
     #[test]
     fn a_reason_is_one_line_that_is_neither_empty_nor_cut() {

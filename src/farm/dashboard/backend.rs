@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bko_api::{Outcome, Problem, Reason};
+use bko_api::{LogKeeper, Outcome, Problem, Reason};
 use bko_base::dns;
 use bko_farm_core::provisioner::project::{Detail, Summary};
 use bko_farm_history_core::question::Question;
@@ -63,6 +63,11 @@ pub trait Backend: Send + Sync {
     /// The log of a project's daemon.
     async fn daemon_log(&self, _project: &Summary, _query: DaemonLogQuery) -> Outcome<DaemonLog> {
         Err(Problem::new(Reason::NotFound, "this farm keeps no logs of its daemons"))
+    }
+
+    /// The family that keeps copies of the logs of its own builds, if one is installed.
+    fn log_keeper(&self) -> Option<Arc<dyn LogKeeper>> {
+        None
     }
 
     /// Shell lines after which `bko-install build` reaches this farm. They hold no secret.

@@ -18,7 +18,7 @@ use crate::{csv, download};
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Filter {
-    /// Words that must all be in the project, branch, target, commit, caller or error, in any case.
+    /// Words that must all be in the project, branch, target, commit, caller, deployer or error, in any case.
     q: Option<String>,
     /// With this status alone.
     status: Option<Status>,
@@ -26,7 +26,7 @@ pub(crate) struct Filter {
     project: Option<String>,
     /// Whose commit begins so.
     commit: Option<String>,
-    /// Whose caller's provider or subject has this text.
+    /// Whose deployer, or whose caller's provider or subject, has this text.
     who: Option<String>,
     /// That began within so many hours before now.
     hours: Option<u16>,

@@ -27,6 +27,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         log::GET_FARM_BUILD_LOG.serve(log::window),
         log::FOLLOW_FARM_BUILD_LOG.stream_encoded(log::follow),
         log::DOWNLOAD_FARM_BUILD_LOG.download(log::MEDIA, log::as_text),
+        erase::PLAN_FARM_LOG_ERASURE.serve(erase::plan),
         erase::ERASE_FARM_BUILD_LOG.serve(erase::erase),
     ]
 }

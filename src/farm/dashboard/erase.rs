@@ -1,15 +1,23 @@
-//! An administrator erases the log of a build. IO: the history, and the backend, which wakes that build's daemon.
+//! An administrator erases the log of a build. IO: the history, the backend, which wakes that build's daemon, and the
+//! family that keeps a copy of the log.
+
+mod copies;
 
 use bko_api::need::PLATFORM_ADMIN;
 use bko_api::{Call, Operation, Outcome, Problem, Reason};
 use bko_farm_core::provisioner::project::Phase;
-use bko_farm_history_core::answer::{Found, Window};
+use bko_farm_history_core::answer::{BuildRow, Found, Window};
 use bko_farm_history_core::question::{Log, Question};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::copies::Copies;
 use crate::backend::{Act, State};
 use crate::{acts, one_build};
+
+/// What no erasure reaches. Both the plan and the result say it.
+const OUT_OF_REACH: &str = "Earlier backups, snapshots of the cache, the client's own output and the logs of builds that \
+    shared a step can still contain the output. Replace any secret that appeared in it.";
 
 /// The erasure of a log.
 #[derive(Deserialize, Serialize, JsonSchema)]
@@ -28,15 +36,61 @@ pub struct Erased {
     pub builds: Vec<String>,
     /// Why, as the audit trail has it.
     pub because: String,
-    /// What became of them.
+    /// What became of them and of their copies, and where the output can remain.
     pub message: String,
+    /// Whether an app may still show its copy. `message` says why.
+    #[serde(default, rename = "isCopyLeft")]
+    pub is_copy_left: bool,
 }
+
+/// What erasing a log would do.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "FarmErasurePlan")]
+pub(crate) struct Plan {
+    /// The ids of the builds whose logs it erases.
+    builds: Vec<String>,
+    /// What is deleted and what remains, in sentences.
+    effects: Vec<String>,
+}
+
+pub(crate) const PLAN_FARM_LOG_ERASURE: Operation<(), (), Plan> =
+    Operation::get("/api/farm/builds/{build}/log/erase", "planFarmLogErasure", PLATFORM_ADMIN)
+        .summary("Shows what erasing a build's log would delete, and which copies would remain.");
 
 /// Erases a build's log.
 pub const ERASE_FARM_BUILD_LOG: Operation<(), EraseRequest, Erased> =
     Operation::post("/api/farm/builds/{build}/log/erase", "eraseFarmBuildLog", PLATFORM_ADMIN)
         .summary("Permanently erases a build's log, with a reason.")
         .audited_as("Erase a build's log");
+
+pub(crate) async fn plan(call: Call) -> Outcome<Plan> {
+    let state = call.state::<State>()?;
+    let rows = rows(&state, call.parameter("build")).await?;
+    let what = match rows.len() {
+        1 => "this build".to_owned(),
+        count => format!("the {count} builds of this route"),
+    };
+    let mut effects =
+        vec![format!("All output of {what} is deleted from the history and from its builder. This cannot be undone.")];
+    effects.extend(Copies::find(state.0.log_keeper(), &rows).await.effects());
+    effects.extend(["Steps, statistics and errors are kept.", OUT_OF_REACH].map(str::to_owned));
+    Ok(Plan { builds: rows.into_iter().map(|row| row.id).collect(), effects })
+}
+
+/// The build of this id, or all builds of the route of this id. There is at least one.
+async fn rows(state: &State, id: &str) -> Outcome<Vec<BuildRow>> {
+    let found = one_build::find(state, one_build::checked(id)?).await?;
+    let Found { build, builds, is_ambiguous, .. } = found.ok_or_else(one_build::unknown)?;
+    if is_ambiguous {
+        return Err(Problem::new(
+            Reason::Refused,
+            "routes overlapped, so some builds of this route may belong to another route",
+        )
+        .hint("the route's page lists the builds; erase each one by its own id"));
+    }
+    let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
+    if rows.is_empty() { Err(one_build::unknown()) } else { Ok(rows) }
+}
 
 pub(crate) async fn erase(call: Call, EraseRequest { because }: EraseRequest) -> Outcome<Erased> {
     erase_log(&*call.state::<State>()?, call.parameter("build"), &because).await
@@ -48,18 +102,9 @@ pub(crate) async fn erase(call: Call, EraseRequest { because }: EraseRequest) ->
 /// There is no such build, it still runs, or it may be another route's.
 pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased> {
     let because = acts::reason(because)?;
-    let found = one_build::find(state, one_build::checked(id)?).await?;
-    let Found { build, builds, is_ambiguous, .. } = found.ok_or_else(one_build::unknown)?;
-    if is_ambiguous {
-        return Err(Problem::new(
-            Reason::Refused,
-            "routes overlapped, so some builds of this route may belong to another route",
-        )
-        .hint("the route's page lists the builds; erase each one by its own id"));
-    }
-    let rows = Vec::from_iter(build.map(|build| build.row).into_iter().chain(builds));
+    let rows = rows(state, id).await?;
     let key = rows.first().ok_or_else(one_build::unknown)?.key.clone();
-    let builds = Vec::from_iter(rows.into_iter().map(|row| row.id));
+    let builds = Vec::from_iter(rows.iter().map(|row| row.id.clone()));
     // It is erased again all the same, since the first call may have been cut short.
     let is_repeat = are_erased(state, &builds).await;
     // A fault of one must not keep the others readable, and it may come after its log has gone.
@@ -79,7 +124,8 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
         );
         fault = fault.or(problem);
     }
-    let copies = reach_daemon(state, &key).await;
+    let of_builder = reach_daemon(state, &key).await;
+    let (of_apps, is_copy_left) = Copies::find(state.0.log_keeper(), &rows).await.erase().await;
     if let Some(problem) = fault {
         return Err(problem);
     }
@@ -89,8 +135,8 @@ pub async fn erase_log(state: &State, id: &str, because: &str) -> Outcome<Erased
         (count, false) => format!("{count} logs are"),
         (count, true) => format!("{count} logs were already"),
     };
-    let message = format!("{what} erased from the history. {copies}");
-    Ok(Erased { builds, because, message })
+    let sentences = [vec![format!("{what} erased from the history. {of_builder}")], of_apps, vec![OUT_OF_REACH.into()]];
+    Ok(Erased { builds, because, message: sentences.concat().join(" "), is_copy_left })
 }
 
 async fn are_erased(state: &State, builds: &[String]) -> bool {

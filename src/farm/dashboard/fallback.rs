@@ -136,6 +136,7 @@ fn row(project: &Summary, reference: &str, started: Timestamp) -> BuildRow {
         duration_ms: None,
         commit: None,
         branch: None,
+        deploy: None,
         target: None,
         by: None,
         waited_ms: None,

@@ -154,6 +154,12 @@ pub(crate) async fn explain(call: Call) -> Outcome<Insight> {
     Ok(Insight {
         standing: match summary.discard {
             Some(_) => "The cache is being deleted.".to_owned(),
+            None if detail.emptied.is_some() => {
+                format!(
+                    "The cache was deleted, so the next build runs every step. {}",
+                    words::standing(&now, summary.kept_by)
+                )
+            }
             None => words::standing(&now, summary.kept_by),
         },
         warm_until: summary.idle_at.filter(|_| summary.phase == Phase::Warm),

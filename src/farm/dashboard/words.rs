@@ -17,7 +17,7 @@ pub(crate) fn standing(project: &Project, kept_by: Option<KeptBy>) -> String {
         (_, _, Some("Queued"), _) => "The daemon is in the queue, since only a few start at once.".into(),
         (Phase::Pending, ..) => "The builder is new, and its daemon is about to start.".into(),
         (Phase::Idle, ..) if project.in_flight > 0 => "The daemon is about to be woken.".into(),
-        (Phase::Idle, ..) => "The daemon is scaled to zero, and its cache is kept. The next build wakes it.".into(),
+        (Phase::Idle, ..) => "The daemon is scaled to zero. The next build wakes it.".into(),
         (Phase::Scaling, _, Some("DaemonStarting") | None, _) | (.., None) => "The daemon is starting.".into(),
         (Phase::Scaling, .., Some(fault)) => format!("The daemon is waiting: {fault}."),
     }

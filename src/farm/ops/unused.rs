@@ -31,7 +31,7 @@ pub(crate) fn select(
     let mut unused = UnusedProjects::default();
     for project in projects {
         let key = &project.spec.key;
-        if is_copy(key) || used.contains(key) || is_empty(project) {
+        if is_copy(key) || used.contains(key) || discard::empty_since(project).is_some() {
             continue;
         }
         let keys = if expiry::is_exempt(project, &settings.expiry) {
@@ -53,15 +53,6 @@ pub(crate) fn select(
 fn original(key: &str) -> Option<String> {
     let key: ProjectKey = key.parse().ok()?;
     Some(key.clone_of().unwrap_or(key).canonical().to_string())
-}
-
-/// Whether the cache was emptied, and nothing has used the project since.
-fn is_empty(project: &BuildProject) -> bool {
-    let is_after_use = |emptied: Timestamp| {
-        // Uses are stored in whole seconds, so one in the same second may have been later.
-        bko_farm_core::last_use::last_use(project).is_none_or(|used| used.as_second() < emptied.as_second())
-    };
-    discard::emptied(project).is_some_and(is_after_use)
 }
 
 #[cfg(test)]

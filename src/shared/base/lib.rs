@@ -16,6 +16,7 @@
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
 //! | [`tar_headers`] | a bound on the headers of a tar file |
 //! | `dockerignore` | which files a `.dockerignore` leaves out; internal to this workspace |
+//! | [`buildkit`] | which vertices of a build are steps, and how a deploy names its builds |
 //! | [`bucket_rules`] | the lifecycle rules of an S3 bucket |
 //! | [`object`] | identity and metadata of Kubernetes objects |
 //! | [`write`](mod@write) | a request of a controller's plan |
@@ -24,6 +25,7 @@
 
 pub mod arch;
 pub mod bucket_rules;
+pub mod buildkit;
 pub mod clock;
 pub mod condition;
 pub mod dns;

@@ -48,6 +48,7 @@ async fn sessions_are_listed_and_ended(console: &Console) -> Result<()> {
     let list = own.get("/api/me/sessions").await?;
     let current = [0, 1, 2].map(|index| list["items"][index]["isCurrent"] == true);
     ensure!(column(&list, "kind") == ["browser"; 3] && current == [false, false, true], "{list}");
+    ensure!(column(&list, "source") == ["127.0.0.1"; 3], "{list}");
 
     let end_third = format!("DELETE /api/me/sessions/{}", column(&list, "id")[0]);
     stranger.refused(&end_third, Value::Null, (404, "NotFound")).await?;
@@ -112,6 +113,7 @@ async fn the_page_changes_the_password(console: &Console) -> Result<()> {
     let (token, _) = console.token(&person, json!({"name": "laptop"})).await?;
     let account = browser.open(&format!("{}/ui/account", console.url)).await?.is(200)?;
     mentions(&account.body, &["Current session", "laptop", "You have no role yet"])?;
+    ensure!(person.get("/api/me").await?["hasAssignedPassword"] == true, "the administrator chose the password");
     let form = browser.click(&account, "account/password").await?.is(200)?;
     for (current, again, status, words) in [
         (PASSWORD, "canary-mistyped-password", 400, "passwords do not match"),
@@ -124,7 +126,8 @@ async fn the_page_changes_the_password(console: &Console) -> Result<()> {
     }
     console.turns(&person, "/api/me", 200, 401).await?;
     console.turns(&token, "/api/me", 200, 401).await?;
-    again(console, "dana", new).await?;
+    let me = again(console, "dana", new).await?.get("/api/me").await?;
+    ensure!(me["hasAssignedPassword"].is_null(), "{me}");
     for path in ["account", "account/password"] {
         let page = console.admin.call(&format!("GET /ui/{path}"), Value::Null).await?;
         ensure!(page.status == 200 && !page.body.contains("field-current"), "{page}");

@@ -18,6 +18,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(the_command_line_needs_no_kubeconfig),
         test!(a_fault_reads_the_same_by_kubeconfig_and_signed_in).variant(),
         test!(add_ons_show_no_password_and_only_an_admin_deletes_data).guard(),
+        test!(the_data_of_a_deleted_volume_is_listed_and_only_an_admin_deletes_it).variant(),
         test!(metrics_say_whether_they_are_off_or_down).variant().serial(),
         test!(a_write_on_an_old_version_is_refused),
         test!(the_views_follow_a_change_and_name_what_a_rollback_undoes),
@@ -43,6 +44,8 @@ async fn the_command_line_needs_no_kubeconfig(cluster: Arc<Cluster>) -> Result<(
         ("config set GREETING=canary-config-var", "v2"),
         ("config list", "GREETING"),
         ("resize web=tiny", "v3"),
+        ("deploy --image r.example/verbs:2 --dry-run", "the app returns to v3"),
+        ("rollback --dry-run", "variables of v2"),
         ("rollback", "v4"),
         ("scale web=2", "web"),
         ("releases", "dana@example.org"),
@@ -84,8 +87,11 @@ async fn a_fault_reads_the_same_by_kubeconfig_and_signed_in(cluster: Arc<Cluster
         ("rollback -a faults", [1, 5], "nothing is deployed yet\n\nhint: run"),
         ("info -a nobody", [1, 1], "app \"nobody\" does not exist"),
         ("destroy --delete-data -a nobody", [1, 1], "app \"nobody\" does not exist"),
-        ("volumes create data --size much -a faults", [2, 2], "expected a size"),
+        ("volumes create data --size much -a faults", [2, 2], "size: expected a number with the unit"),
+        ("volumes create data --size 10 -a faults", [2, 2], "size: expected a number with the unit"),
+        ("volumes create Up_Loads --size 1Gi -a faults", [2, 2], "is not a valid name for a volume"),
         ("volumes create data --size 1Gi --storage-class a/b -a faults", [2, 2], "storageClass"),
+        ("volumes switch absent -a faults", [1, 1], "volume \"absent\" does not exist"),
         ("logs --process a/b -a faults", [2, 2], "expected the name of a process type"),
         ("logs --build 7 -a faults", [1, 1], "build 7 does not exist"),
         ("pg info db -a faults", [1, 1], "db"),
@@ -122,6 +128,42 @@ async fn add_ons_show_no_password_and_only_an_admin_deletes_data(cluster: Arc<Cl
     dana.refused(&format!("{delete}?deleteData=true"), Value::Null, (403, "Forbidden")).await?;
     console.admin.send(&format!("{delete}?deleteData=true"), Value::Null).await?;
     project.has_no("Postgres").await
+}
+
+async fn the_data_of_a_deleted_volume_is_listed_and_only_an_admin_deletes_it(cluster: Arc<Cluster>) -> Result<()> {
+    const APP: &str = "/api/projects/leftovers";
+    const CLAIM: &str = "PersistentVolumeClaim";
+    let console = Console::start(&cluster, "leftovers").await?;
+    let ((project, _), dana) = (console.project(&cluster, "leftovers").await?, console.person("dana").await?);
+    console.grant("dana", "developer", "leftovers").await?;
+    let create = format!("POST {APP}/volumes?wait=true");
+    let mistyped = json!({"name": "files", "size": "1Mi", "storageClass": "nope"});
+    mentions(&dana.refused(&create, mistyped, (400, "Invalid")).await?, &["does not exist"])?;
+    for name in ["files", "files-restored"] {
+        dana.send(&create, json!({"name": name, "size": "1Mi"})).await?;
+        project.until(CLAIM, &format!("vol-{name}"), "/status/phase", json!("Bound")).await?;
+    }
+
+    let (predicted, delete) = (
+        dana.get(&format!("{APP}/data/Volume/files-restored/deletion")).await?,
+        format!("DELETE {APP}/volumes/files-restored"),
+    );
+    let done = dana.send(&delete, Value::Null).await?;
+    ensure!(done["claimKept"] == true && done["consequences"] == predicted["plain"]["consequences"], "{done}");
+    let left = dana.get(&format!("{APP}/deleted-data")).await?;
+    ensure!(column(&left["data"], "name") == ["files-restored"] && left["data"][0]["claim"]["size"] == "1Mi", "{left}");
+    let restore = format!("{APP}/data/Volume/files/restore");
+    let refusal = dana.refused(&format!("POST {restore}"), json!({"as": "files-restored"}), (409, "Refused")).await?;
+    mentions(&refusal, &["the disk of the deleted volume files-restored still exists"])?;
+    ensure!(dana.get(&restore).await?["name"] == "files-restored-2");
+
+    dana.refused(&format!("{delete}?deleteData=true"), Value::Null, (403, "Forbidden")).await?;
+    for name in ["files-restored", "files"] {
+        let done = console.admin.send(&format!("DELETE {APP}/volumes/{name}?deleteData=true"), Value::Null).await?;
+        ensure!(done["claimKept"] == false && done["deletesData"] == true, "{done}");
+    }
+    project.has_no("Volume").await?;
+    project.has_no(CLAIM).await
 }
 
 async fn is_released_by(project: &Project, number: u32, name: &str) -> Result<()> {
@@ -178,7 +220,8 @@ async fn the_views_follow_a_change_and_name_what_a_rollback_undoes(cluster: Arc<
 
     let second = console.admin.change(&project, "PUT secrets", json!({"set": {"KEY": "canary-config-var"}})).await?;
     let (old, new) = (get(&format!("requests/{first}/state")).await?, get(&format!("requests/{second}/state")).await?);
-    ensure!(old["state"] == "superseded" && new["state"] == "succeeded" && new["release"] == 2, "{old} {new}");
+    ensure!(old["state"] == "succeeded" && old["isEarlier"] == true && old["release"] == 1, "{old}");
+    ensure!(new["state"] == "succeeded" && new["release"] == 2, "{new}");
     let (made, undone) = (get("releases/2/changes").await?, get("rollback?release=1").await?);
     ensure!(made["variables"]["config"]["added"] == json!(["KEY"]), "{made}");
     ensure!(undone["variables"]["config"]["removed"] == json!(["KEY"]) && undone["from"]["number"] == 2, "{undone}");

@@ -13,6 +13,7 @@ use crate::api::delivery;
 use bko_testkit::api::actors::PASSWORD;
 use bko_testkit::api::console::{Console, Setup, database};
 use bko_testkit::api::installation::{ADMIN_TOKEN, Installation};
+use bko_testkit::apps::platform::push;
 use bko_testkit::apps::project::{Project, text};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
@@ -20,6 +21,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(every_page_of_the_dashboard_is_sound).variant().also_in(Part::Soak).limit(limit),
         test!(a_developer_uses_the_dashboard_by_keyboard).variant().limit(limit),
+        test!(a_broken_image_on_a_volume_has_a_warning_and_a_way_back).variant().limit(limit),
         test!(the_dashboard_shows_each_role_only_its_own).variant().guard().limit(limit),
     ]
 }
@@ -30,6 +32,10 @@ async fn every_page_of_the_dashboard_is_sound(cluster: Arc<Cluster>) -> Result<(
 
 async fn a_developer_uses_the_dashboard_by_keyboard(cluster: Arc<Cluster>) -> Result<()> {
     tell(&cluster, "keyboard").await
+}
+
+async fn a_broken_image_on_a_volume_has_a_warning_and_a_way_back(cluster: Arc<Cluster>) -> Result<()> {
+    tell(&cluster, "way-back").await
 }
 
 async fn the_dashboard_shows_each_role_only_its_own(cluster: Arc<Cluster>) -> Result<()> {
@@ -63,6 +69,10 @@ impl Scene<'_> {
         match what {
             "console" => return self.console(name, with).await,
             "image" => return Ok(platform.image(name, text(&with["tag"])).await?.into()),
+            "move tag" => {
+                let (repository, tag) = text(&with["image"]).rsplit_once(':').context("the image has no tag")?;
+                push(&platform.public, repository, tag, "amd64", "1001").await?;
+            }
             "kubernetes" => return platform.send(text(&with["method"]), text(&with["path"]), &with["body"]).await,
             "kubelet" => self.kubelet(name, with["isOn"] == true).await?,
             "print" => logs.print(text(&with["namespace"]), text(&with["text"])),

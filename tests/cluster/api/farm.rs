@@ -48,6 +48,13 @@ async fn a_project_of_the_farm_is_managed_without_a_kubeconfig(cluster: Arc<Clus
         let claims = async || server::names::<PersistentVolumeClaim>(&cluster, builds).await;
         mentions(&ADMIN.exits(0, &format!("prune {KEY} --cluster")).await?, &["removed its cache", &console.url])?;
         ensure!(claims().await?.is_empty(), "prune has left the claim");
+        bko_testkit::eventually("the builder says that its cache is gone", async || {
+            let shown = console.admin.get(&format!("/api/farm/projects/{KEY}/insight")).await?;
+            ensure!(!text(&shown["standing"]).contains("being deleted"), "{shown}");
+            ensure!(!text(&shown["standing"]).contains("cache is kept"), "{shown}");
+            Ok(())
+        })
+        .await?;
         farm.complete(&farm.route(REPO).await?).await?;
         mentions(&ADMIN.exits(0, &format!("stop {KEY} --cluster")).await?, &["is stopped"])?;
         mentions(&VIEWER.exits(0, "prune --cluster --unused-for=0s --dry-run").await?, &["would prune", KEY])?;

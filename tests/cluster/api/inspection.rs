@@ -36,6 +36,9 @@ async fn an_edit_is_drift_and_what_cannot_be_read_is_not_checked(cluster: Arc<Cl
         let page = viewer.call(&format!("GET /ui/cluster{page}"), Value::Null).await?;
         ensure!(page.status == 200 && page.body.contains("applied from an export"), "{page}");
     }
+    let overview = viewer.call("GET /ui/cluster", Value::Null).await?;
+    let warned = column(&before["findings"], "verdict").into_iter().filter(|verdict| *verdict != "ok").count();
+    ensure!(overview.body.matches(">See the findings<").count() == warned, "{overview}");
 
     let edit = json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "bko-delivery"},

@@ -100,7 +100,7 @@ async fn the_advice_of_destroy_can_be_followed(console: &Console) -> Result<()> 
     let (has_succeeded, printed) = terminal.login(console, &browser, "approve").await?;
     ensure!(has_succeeded, "{printed}");
     let printed = terminal.exits(0, "app destroy -a kept-blog --confirm kept-blog").await?;
-    let (ended, kept) = printed.split_once("Kept for the next app").with_context(|| printed.clone())?;
+    let (ended, kept) = printed.split_once("Kept:").with_context(|| printed.clone())?;
     mentions(ended, &["log drains, with their headers: old", "www.kept-blog.test", "the permission to run as root"])?;
     mentions(kept, &["config vars: KEY", "A platform-admin can create the app again", "You can delete the kept data"])?;
 

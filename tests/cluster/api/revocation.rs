@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_testkit::sign_in::by_password;
 use bko_testkit::{Cluster, Test, test};
 use serde_json::{Value, json};
 
-use bko_testkit::api::actors::{PASSWORD, Terminal, column, email, mentions};
+use bko_testkit::api::actors::{PASSWORD, Terminal, browser, column, email, mentions};
 use bko_testkit::api::console::Console;
 
 const FORBIDDEN: (u16, &str) = (403, "Forbidden");
@@ -23,6 +24,9 @@ async fn credentials_end_when_people_expect_it(cluster: Arc<Cluster>) -> Result<
         a_reset_ends_tokens_and_streams(console, &cluster).await.context("a reset"),
         ones_own_change_ends_tokens_on_request(console).await.context("one's own password"),
         an_unlinked_account_leaves_no_token(console).await.context("unlinking"),
+        the_trail_names_the_token(console).await.context("the token in the trail"),
+        a_reset_lifts_the_lock(console).await.context("a reset after guesses"),
+        ones_own_password_needs_the_current_one(console).await.context("a reset of one's own password"),
     ])
 }
 
@@ -63,7 +67,7 @@ async fn a_reset_ends_tokens_and_streams(console: &Console, cluster: &Cluster) -
     let ended = async { while let Ok(Some(_)) = lines.next().await {} };
     bko_testkit::in_time("the stream ends", ended).await?;
     let trail = console.admin.get("/api/audit?action=changePerson").await?;
-    mentions(&column(&trail, "object").concat(), &["revokedTokens=1"])
+    mentions(&column(&trail, "object").concat(), &["changed=password", "revokedTokens=1"])
 }
 
 async fn ones_own_change_ends_tokens_on_request(console: &Console) -> Result<()> {
@@ -77,6 +81,53 @@ async fn ones_own_change_ends_tokens_on_request(console: &Console) -> Result<()>
         ensure!(answer.status == status, "{name}: {answer}");
     }
     Ok(())
+}
+
+async fn the_trail_names_the_token(console: &Console) -> Result<()> {
+    let person = console.person("finn").await?;
+    let ceiling = json!({"role": "viewer", "project": "leaked"});
+    let (agent, id) = console.token(&person, json!({"name": "agent", "ceiling": ceiling})).await?;
+    let (other, _) = console.token(&person, json!({"name": "laptop"})).await?;
+    for token in [agent, other] {
+        token.refused("POST /api/teams", json!({"name": "mine"}), FORBIDDEN).await?;
+    }
+    let trail = console.admin.get(&format!("/api/audit?actor={}%20&tokenId={id}", email("finn"))).await?;
+    let entry = ["action", "credential", "tokenName"].map(|field| column(&trail, field));
+    ensure!(entry == [["addTeam"], ["token"], ["agent"]], "{trail}");
+    let made = console.admin.get("/api/audit?action=createToken&project=leaked").await?;
+    mentions(&column(&made, "object").concat(), &["limit=viewer project=leaked expires=", &id])?;
+
+    person.refused("GET /api/workspace/people", Value::Null, FORBIDDEN).await?;
+    let page = console.admin.call(&format!("GET /ui/audit?actor={}", email("finn")), Value::Null).await?;
+    mentions(&page.body, &[">agent</a>", ">laptop</a>", ">List people</a>"])?;
+    let check = console.admin.get("/api/audit/verify").await?;
+    ensure!(check["brokenAt"].is_null(), "{check}");
+    Ok(())
+}
+
+async fn a_reset_lifts_the_lock(console: &Console) -> Result<()> {
+    let (known, gil, address) = (console.visitor("gil").await?, email("gil"), format!("{}/auth/signin", console.url));
+    let fresh = browser()?;
+    for guesser in [&known, &fresh] {
+        for status in [401, 401, 401, 401, 401, 429] {
+            by_password(guesser, &address, &gil, "canary-wrong-guess").await?.is(status)?;
+        }
+    }
+    let trail = console.admin.get(&format!("/api/audit?actor={gil}&outcome=Unauthenticated")).await?;
+    ensure!(column(&trail, "action") == ["signIn"; 10], "{trail}");
+    console.admin.send(&format!("PATCH /api/workspace/people/{gil}"), json!({"password": NEW_PASSWORD})).await?;
+    for guesser in [&known, &fresh] {
+        by_password(guesser, &address, &gil, NEW_PASSWORD).await?.is(200)?;
+    }
+    Ok(())
+}
+
+async fn ones_own_password_needs_the_current_one(console: &Console) -> Result<()> {
+    let owner = console.person("hal").await?;
+    console.grant("hal", "owner", "").await?;
+    let change = format!("PATCH /api/workspace/people/{}", email("hal"));
+    let said = owner.refused(&change, json!({"password": NEW_PASSWORD}), (409, "Refused")).await?;
+    mentions(&said, &["needs your current password"])
 }
 
 async fn an_unlinked_account_leaves_no_token(console: &Console) -> Result<()> {

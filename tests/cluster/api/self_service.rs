@@ -185,7 +185,7 @@ async fn a_quota_is_set_kept_and_reset(terminal: &Terminal) -> Result<()> {
     eventually("the use is counted", is_counted).await?;
 
     mentions(&quota(2, "set requests.memry=1Gi").await?, &["requests.memry"])?;
-    mentions(&quota(2, "set requests.memory=512m").await?, &["expected an amount"])?;
+    mentions(&quota(2, "set requests.memory=512m").await?, &["expected a number with the unit"])?;
     // As after a restore, which has the namespace and makes the rest anew.
     kubectl("-n app-held delete resourcequota bko").await?;
     terminal.exits(0, "app create held").await?;

@@ -139,7 +139,7 @@ async fn a_reset_removes_the_second_factor(console: &Console, ana: &Account) -> 
 }
 
 async fn the_audit_trail_has_it_all_and_no_secret(console: &Console, ana: &Account) -> Result<()> {
-    let trail = console.admin.get("/api/audit?limit=100").await?;
+    let trail = console.admin.get("/api/audit?limit=500").await?;
     let [actions, outcomes, objects] = ["action", "outcome", "object"].map(|field| column(&trail, field));
     let lines = (0..actions.len()).map(|at| format!("{} {} {}\n", actions[at], outcomes[at], objects[at]));
     let expected = [

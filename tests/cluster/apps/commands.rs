@@ -14,12 +14,44 @@ use bko_testkit::apps::project::{container_status, two_processes};
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_command_line_tells_what_changes_and_why_it_fails).variant(),
+        test!(a_failed_change_leaves_the_settings_and_can_be_retried).variant(),
         test!(create_waits_for_a_namespace_that_is_being_deleted).variant(),
     ]
 }
 
 fn has_once(printed: &str, parts: &[&str]) -> Result<()> {
     ensure!(parts.iter().all(|part| printed.matches(part).count() == 1), "want each of {parts:?} once in:\n{printed}");
+    Ok(())
+}
+
+async fn a_failed_change_leaves_the_settings_and_can_be_retried(cluster: Arc<Cluster>) -> Result<()> {
+    let developer = Developer::of(&cluster, "retried").await?;
+    let project = &developer.project;
+    let says = async |words: &str| process::combined_output(developer.command(words)?).await;
+    let asked = async || anyhow::Ok(project.get("App", "retried").await?["spec"]["image"].take());
+    let (first, second) = (project.image("1").await?, project.image("2").await?);
+    says(&format!("deploy --image {first}")).await?;
+
+    project.kubelet.switch_off();
+    let cancel = async {
+        project.release_is(2, "RollingOut").await?;
+        says("cancel").await?;
+        project.kubelet.switch_on();
+        anyhow::Ok(())
+    };
+    let deploy = format!("deploy --image {second}");
+    let (deployed, cancelled) = tokio::join!(says(&deploy), cancel);
+    cancelled?;
+    ensure!(deployed.is_err() && asked().await? == json!(first), "{deployed:?}");
+
+    says("config set KEY=rotated").await?;
+    let (before, configured) = (project.release_is(1, "Superseded").await?, project.live(3).await?);
+    ensure!(configured["spec"]["image"] == before["spec"]["image"], "{configured}");
+    says("retry").await?;
+    ensure!(project.live(4).await?["spec"]["image"] != before["spec"]["image"] && asked().await? == json!(second));
+    ensure!(says("retry").await.is_err(), "there is nothing left to retry");
+    says("rollback 3").await?;
+    ensure!(asked().await? == json!(first), "the settings do not follow the rollback");
     Ok(())
 }
 
@@ -55,20 +87,21 @@ async fn the_command_line_tells_what_changes_and_why_it_fails(cluster: Arc<Clust
     has_once(&printed, &["CrashLoop", "code 3", "Release v4 is still running"])?;
     has_once(&says("info").await?, &["CrashLoop", "code 3"])?;
     has_once(&says("releases 5").await?, &["CrashLoop", "code 3", "Subject    restart"])?;
-    has_once(&fails("restart").await, &["would retry v5", "app rollback 4"])?;
+    says("restart").await?;
+    project.live(6).await?;
     has_once(&says("logs -p wroker").await?, &["No instance of \"wroker\" is running"])?;
 
     project.kubelet.switch_off();
     let cancel = async {
-        project.release_is(6, "RollingOut").await?;
+        project.release_is(7, "RollingOut").await?;
         let printed = says("cancel").await?;
         project.kubelet.switch_on();
-        has_once(&printed, &["Cancelled release v6"])
+        has_once(&printed, &["Cancelled release v7"])
     };
     let (printed, cancelled) = tokio::join!(fails("rollback 1"), cancel);
     cancelled?;
-    has_once(&printed, &["error: Cancelled", "Release v4 is still running"])?;
-    let release = project.release_is(6, "Superseded").await?;
+    has_once(&printed, &["error: Cancelled", "Release v6 is still running"])?;
+    let release = project.release_is(7, "Superseded").await?;
     ensure!(release["spec"]["subject"].is_null(), "it has the subject of the request before: {release}");
     Ok(())
 }

@@ -6,10 +6,12 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps::data::ops::addons;
 use bko_apps::data::ops::backups::history;
 use bko_apps::ops::Context;
+use bko_apps_core::api::API_VERSION;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::{self, Config};
 use bko_apps_data_core::dump::{self, About, Proof};
 use bko_backup::{Addressing, Credentials, Identity, Place, S3Settings, Upload};
+use bko_base::names::RESTORING;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
 use bko_testkit::{ADDRESS, Cluster, Test, eventually, test};
 use serde_json::{Value, json};
@@ -100,7 +102,14 @@ async fn story(project: &Project, s3: &S3) -> Result<()> {
     ensure!(unknown.contains("the backup location has backups of db"), "{unknown}");
 
     let spec = json!({"provider": "builtin", "deletionPolicy": "Retain", "backups": {"schedule": "0 0 29 2 *"}});
-    project.put("Postgres", "db", json!({"spec": spec})).await?;
+    // The controller leaves a database with this annotation alone, so that no restore begins below.
+    let metadata = json!({"name": "db", "namespace": project.namespace, "annotations": {RESTORING: "true"}});
+    let database = json!({"apiVersion": API_VERSION, "kind": "Postgres", "metadata": metadata, "spec": spec});
+    project.platform.put(&database).await?;
+    let new = status().await?;
+    ensure!(new["lastGoodBackup"].is_null() && new["backups"][2]["ofDeleted"] == true, "{new}");
+    // A database that is restored under its own name continues those backups.
+    project.patch("Postgres", "db", json!({"spec": {"recovery": {"from": "db"}}})).await?;
     ensure!(status().await?["lastGoodBackup"] == "2026-03-02T02:00:00Z", "{}", status().await?);
     place.delete("20260302-020000.dump.age").await?;
     ensure!(phases("db").await? == ["Locked", "Unproved", "Damaged", "Proved"]);

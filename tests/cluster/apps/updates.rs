@@ -25,6 +25,9 @@ async fn a_moved_tag_is_released_and_rolled_back(cluster: Arc<Cluster>) -> Resul
     let processes = json!({"web": {}, "db": {"image": db, "volumes": [{"name": "rows", "path": "/rows"}]}});
     project.deploy(json!({"image": web, "processes": processes, "volumes": {"rows": {"size": "1Gi"}}})).await?;
     let first = project.live(1).await?;
+    let refusal = developer.app("scale db=2").await.err().context("a volume got a second instance")?;
+    ensure!(format!("{refusal:#}").contains("its volume rows is not shared"), "{refusal:#}");
+    ensure!(project.get("App", "updated").await?["spec"]["processes"]["db"]["replicas"].is_null());
     ensure!(developer.app("update").await?.contains("No tag has moved"));
 
     let repository = db.strip_suffix(":db").context("the image has no tag")?;

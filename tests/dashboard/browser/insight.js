@@ -13,7 +13,7 @@ const BUILD = `cd ..; bko-install credentials --format env >insight.env; . ./ins
 const SIGNED_IN = `unset KUBECONFIG; export SHPYRD_URL=https://shpyrd.apps.example.com SHPYRD_CA_FILE=~/roots.pem
   SHPYRD_TOKEN=$(cat ~/admin-token) bko-install "$@"`;
 
-let origin, cookie, earlier, key;
+let origin, cookie, deployed, earlier, key;
 
 const kubectl = (namespace, words) => start("kubectl", ["--namespace", namespace, ...words.split(" ")]);
 const object = async (namespace, name) => JSON.parse(await kubectl(namespace, `get ${name} --output=json`).ends());
@@ -64,6 +64,31 @@ await tell({
     assert.ok(build.row.steps > 1 && build.row.stepsDone === build.row.steps, JSON.stringify(build.row));
     mentions(await get(`/ui/projects/${build.row.key}`), id);
     lacks("the overview", await get("/ui/farm"), "The build history is unavailable");
+  },
+
+  async "the build of a deploy is found by its deployer and its commit, and counts its steps as the app does"() {
+    const { rows } = JSON.parse(await get("/api/farm/builds?status=succeeded"));
+    deployed = rows.find((row) => row.deploy?.app === "hello" && row.commit && row.steps > 1);
+    assert.ok(deployed?.deploy.by, JSON.stringify(rows));
+    const { number, by } = deployed.deploy;
+    const filter = new URLSearchParams({ who: by, commit: deployed.commit.slice(0, 7) });
+    mentions(await get(`/ui/builds?${filter}`), deployed.id, `build ${number}`);
+    const { status } = await object("app-hello", `builds.shpyrd.io/hello-b${number}`);
+    assert.equal(status.totalSteps, deployed.steps);
+  },
+
+  async "erasing its log erases the app's copy"() {
+    const { number } = deployed.deploy;
+    const copy = `The log of build ${number} of the app hello`;
+    mentions(await get(`/ui/builds/${deployed.id}/erase`), `${copy} is deleted too`);
+    const erase = start("bash", ["-ec", SIGNED_IN, "bash", "erase-log", deployed.id, "--reason=it shows a token"]);
+    await erase.ends();
+    mentions(erase.printed, `${copy} is erased too`);
+    const log = start("bko-install", ["app", "logs", "--build", String(number), "--app", "hello"]);
+    await log.ends("failure");
+    mentions(log.printed, "has erased the log");
+    mentions(await get(`/ui/apps/hello/builds/${number}`), "has erased the log");
+    assert.deepEqual((await object("app-hello", `jobs,pods --selector=shpyrd.io/build=${number}`)).items, []);
   },
 
   async "without insight a build goes on, and the pages say what they lack"() {

@@ -94,22 +94,25 @@ await tell({
     await dana.sees("Failed", "#head .state");
     await dana.sees("Failed", "#announcer");
     mentions(await dana.text("#failure"), "v2 is still the live release", "code 3");
+    lacks("the advice", await dana.text("#failure"), "bko-install");
     assert.equal(dana.loads, loads, "the page was loaded again");
     await dana.check();
     await app.kubelet(true);
   },
 
-  async "the app runs on, and the next change says what it takes over"() {
+  async "the app runs on, and the next change does not include the failed one"() {
     await press("keys");
     await dana.sees("Running, last change failed", "#head .state");
-    mentions(await dana.text("#failure"), "v2 is still the live release", "Discard the change");
+    mentions(await dana.text("#failure"), "v2 is still the live release", "Try again");
     lacks("the failure", await dana.text("#failure"), "Roll back to v2");
+    await press("Try again");
+    mentions(await dana.text(".effects"), "is made again", "code 3");
+    await dana.check();
+    await press("keys");
     await press("Config vars");
     await press("Set a config var");
-    mentions(await dana.text(".effects"), "the image of v3, which did not go live", "discard that change");
+    lacks("the effects", await dana.text(".effects"), "did not go live");
     await dana.check();
-    await press("discard that change");
-    mentions(await dana.text(), "Discard the last change of keys", "is discarded");
   },
 
   async "roll back"() {

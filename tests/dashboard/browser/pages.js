@@ -12,6 +12,7 @@ import data from "./pages/data.js";
 import forms from "./pages/forms.js";
 import home from "./pages/home.js";
 import long from "./pages/long.js";
+import owner from "./pages/owner.js";
 import pipeline from "./pages/pipeline.js";
 import projects from "./pages/projects.js";
 import rehearsals from "./pages/rehearsals.js";
@@ -82,8 +83,9 @@ await tell({
     await visit(`${APP}/config`, "API_KEY");
     await visit(`${APP}/audit`, email("olga"));
     await visit(`${APP}/deploy`, "Image");
+    await visit(`${APP}/retry`, "Nothing to try again");
     const confirmations = [
-      ...["redeploy", "restart", "rollback?release=1", "destroy", "maintenance?enabled=true", "access/authenticated"],
+      ...["restart", "rollback?release=1", "destroy", "maintenance?enabled=true", "access/authenticated"],
       ...["config/unset?name=API_KEY", "deploy/confirm?image=r.example/tour:2"],
     ];
     for (const path of confirmations) await visit(`${APP}/${path}`, "What will happen");
@@ -123,6 +125,8 @@ await tell({
     await app.play("job-name=tour-b1", "Failed", { state: { terminated: { exitCode: 1, message } } });
     await olga.sees("Failed", "#head .state");
     await visit(`${APP}/builds`, "Failed");
+    await eventually("the deploy has failed", async () => (await olga.get(`${APP}/retry`)).includes("What will happen"));
+    await visit(`${APP}/retry`, "What will happen", "is made again");
   },
 
   async "a time range without a log store"() {
@@ -177,14 +181,21 @@ await tell({
   ...data(tour),
   ...rehearsals(tour),
   ...stacks(tour),
+  ...owner(tour),
 
   async "people, teams, tokens and the audit trail"() {
     await send("/people/new", "Add the person", { email: email("linus"), name: "<i>Linus</i>" });
     const person = olga.page.url();
     await send(`${person}/role`, "Set the role", { role: "platform-viewer" });
+    await olga.open(`${person}/project-role`);
+    assert.equal(await olga.page.locator("main [name=role]").inputValue(), "");
     await send(`${person}/project-role`, "Grant the role", { project: "tour-empty", role: "developer" });
     await visit(person, "<i>Linus</i>", "tour-empty");
     for (const path of [await link("/revoke"), `${person}/edit`, `${person}/remove`]) await visit(path, "What will happen");
+    const password = "a password for Linus";
+    await send(`${person}/password`, "Set the password", { password, again: password });
+    await olga.sees("The new password is set");
+    await visit("/audit?action=changePerson", "changed password");
     await send(`${person}/disable`, "Disable");
     await visit(`${person}/enable`, "What will happen");
     await visit("/people", email("linus"), "Disabled");
@@ -201,7 +212,7 @@ await tell({
     await send("/tokens/new", "Create the token", { name: "laptop" });
     await olga.check();
     await visit("/tokens/all", "laptop");
-    await visit("/tokens", "laptop");
+    await visit("/tokens", "laptop", "No limit");
     await visit(await link("/revoke"), "What will happen");
     await visit("/audit?action=createToken", "name laptop", "Accepted");
     await visit("/audit/verify");

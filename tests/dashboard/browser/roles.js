@@ -6,8 +6,8 @@ import { Console } from "./kit/console.js";
 import { eventually, given, lacks, mentions, tell } from "./kit/story.js";
 
 const [OWN, OTHER] = ["roles-own", "roles-other"];
-const OF_ALL = ["Home", "Apps", "Tokens"];
-const OF_THE_PLATFORM = "Home Apps Overview Builders Builds Packages Stores Installation People Teams Tokens".split(" ");
+const OF_ALL = ["Home", "Apps", "Backup status", "Tokens"];
+const OF_THE_PLATFORM = "Home,Apps,Backup status,Overview,Builders,Builds,Packages,Stores,Installation,People,Teams,Tokens".split(",");
 const NAVIGATION = {
   reader: OF_ALL,
   user: OF_ALL,
@@ -135,7 +135,7 @@ await tell({
     await lean.add("olga", "owner");
     const olga = await lean.visitor("olga");
     const platform = ["Installation", "People", "Teams", "Tokens", "Audit trail", "Backups", "Capacity"];
-    assert.deepEqual(await navigation(olga), ["Home", "Apps", ...platform, "Account"]);
+    assert.deepEqual(await navigation(olga), ["Home", "Apps", "Backup status", ...platform, "Account"]);
     assert.equal(olga.address.pathname, "/ui/");
     for (const path of ["/farm", "/projects", "/builds", "/packages", "/stores"]) assert.equal((await olga.fetch(path)).status, 404, path);
   },

@@ -59,3 +59,9 @@ test("a local time names its zone", () => {
     "2025-12-31 23:00:00 UTC−3",
   ]);
 });
+
+test("a typed time without a zone is the visitor's", () => {
+  const time = new Date(2026, 2, 2, 14, 0, 5);
+  assert.equal(rules.withZone(" 2026-03-02 14:00:05"), rules.local(time, -time.getTimezoneOffset()).date);
+  for (const text of ["", "2h", "2026-03-02T14:00Z", "2026-13-02 14:00"]) assert.equal(rules.withZone(text), text);
+});

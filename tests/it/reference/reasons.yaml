@@ -3,7 +3,8 @@ sections:
   - title: Apps and releases
     about: >-
       These are reasons of the condition `Ready` of an App and of its Releases, and of a deploy that fails. An App also
-      reports the reason of its failed [build](#builds).
+      reports the reason of its failed [build](#builds). Once you have fixed a cause outside the app's settings, `app retry`
+      [makes the failed change again](../apps/releases.md#after-a-failed-change).
     reasons:
       NoSource: Nothing is deployed yet.
       Queued, Building: A build waits for its turn, or runs.
@@ -37,7 +38,8 @@ sections:
       DoesNotFit: A size fits no node, so nothing was stopped. A database or a key-value store reports this too.
       WaitingForAddon: The release waits for an add-on that is starting or being restored.
       AddonMissing, AddonFailed, AddonNotReady: >-
-        Create or fix the add-on that the message names, or detach it. The release then goes on.
+        Create or fix the add-on that the message names, or detach it. A first release then goes on, and a later one
+        needs `app retry`.
       VolumeMissing: A process mounts a volume that does not exist. Run `app volumes create NAME --size 1Gi`.
       VolumeMisplaced: >-
         The program would not write to a volume, because its home or its folder is elsewhere. The message has the fix.
@@ -54,11 +56,12 @@ sections:
         A restore has found [data that its archive does not know](../operate/restore.md#data-that-the-archive-does-not-know).
       HostTaken: Another app had that domain first.
       ReleaseCommandFailed: >-
-        Fix what its last lines say, and deploy or change the config. Return to its restore point if it has done harm.
-      RunOnceFailed: A process with `once` has failed. Fix what its last lines say; the next release runs it again.
+        Fix what its last lines say, and deploy, or change the config and run `app retry`. Return to its restore point
+        if it has done harm.
+      RunOnceFailed: A process with `once` has failed. Fix what its last lines say, and run `app retry` or deploy.
       WaitingForBackup: A new image waits for [the backups of the data](../apps/updates.md) that it could change.
       RestorePointFailed: >-
-        The release command or the new image has not started. Fix the backups and redeploy, or set `rollout.backup` to `false`.
+        The release command or the new image has not started. Fix the backups and run `app retry`, or set `rollout.backup` to `false`.
       RehearsalFailed, WaitingForAcceptance: >-
         The [rehearsal](#rehearsals) has failed or is held. Read its report; production is unchanged.
       CrashLoop: A process exited by itself, also with code 0, or ran out of memory, against which `app resize` helps.
@@ -69,7 +72,7 @@ sections:
         The health check never passed, or no node had capacity. Listen on `0.0.0.0:$PORT`, or in IPv6 on `[::]:$PORT`.
       Unhealthy: An instance was ready, and then failed its health check until it was stopped.
       ImagePull: Two pulls have failed, and a minute is over. `cluster check` shows whether each node can pull.
-      Cancelled: Somebody ran `app cancel`. Deploy again, or roll back.
+      Cancelled: Somebody ran `app cancel`. `app retry` tries the change again.
       SecretMissing, ReleaseMissing: Somebody deleted a release or its environment. Run `app redeploy`.
       NoAccess: The controller lacks its Role in the project. Run `app create NAME` again.
       WriteRefused: The API server or an admission policy refused an object, and the message quotes it.

@@ -294,6 +294,7 @@ impl Provisioner for Memory {
             idle_seconds: 900,
             cache_volume_gi: 60,
             last_snapshot: None,
+            emptied: None,
             buildkit: None,
             conditions: Vec::new(),
             builds: Vec::new(),

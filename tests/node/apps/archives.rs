@@ -171,7 +171,8 @@ async fn a_deleted_database_has_backups(world: &World) -> Result<()> {
     ensure!(phases(world, "db").await? == ["Proved"; 2], "{}", pg(world, "backups db").await?);
     pg(world, "create db").await?;
     let info = pg(world, "info db").await?;
-    ensure!(info.lines().any(|line| line.starts_with("Last good") && !line.ends_with("none")), "{info}");
+    ensure!(info.lines().any(|line| line.starts_with("Last good") && line.ends_with("none")), "{info}");
+    mentions(&pg(world, "backups db").await?, &["of a deleted one with this name"])?;
     ensure!(phases(world, "db").await? == ["Proved"; 2], "{}", pg(world, "backups db").await?);
     Ok(())
 }

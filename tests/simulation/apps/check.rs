@@ -61,6 +61,13 @@ impl State {
     }
 
     fn check_app(&mut self, at: usize, old: Option<&App>, new: &App) {
+        let baseline = |app: &App| app.metadata.annotations.as_ref()?.get("shpyrd.io/baseline").cloned();
+        if let Some(old) = old.filter(|old| baseline(old) != baseline(new)) {
+            let rest = |App { spec, .. }: &App| {
+                (spec.processes.get("web").and_then(|web| web.replicas), spec.access, spec.domains.clone())
+            };
+            require(rest(old) == rest(new), "a return of the settings changes what is no part of a release");
+        }
         let (Some(old), Some(new)) = (old.and_then(|app| app.status.as_ref()), &new.status) else { return };
         let holds = new.epoch >= old.epoch + u32::from(new.target_release != old.target_release);
         require(holds, "the App's epoch falls, or stays with a new target");

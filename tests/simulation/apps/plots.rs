@@ -38,6 +38,7 @@ pub(crate) const PLOTS: &[(&str, Story<World>)] = bko_simulation::plots![
     unpullable,
     root_image,
     unbuildable,
+    returned_settings,
     cancelled,
     cancelled_build,
     cancelled_rollout,
@@ -187,6 +188,27 @@ async fn unbuildable(world: &World) {
     running(world, Plain).await;
     world.settle(&Source(Unbuildable)).await;
     world.expect(0, "BuildFailed", 1);
+}
+
+/// The return makes no build and no release, whatever befalls the controller, and a config var reaches what is live.
+async fn returned_settings(world: &World) {
+    (0..2).for_each(|_| world.leader());
+    world.create("shop", "1h");
+    world.manage_here(0);
+    world.settle(&Source(Plain)).await;
+    let settings = || world.state().projects[0].app().spec.clone();
+    let before = settings();
+    for (request, reason, live) in [
+        (Image(WorkerCrashes), "CrashLoop", 1),
+        (config("A", "1"), "Running", 3),
+        (Source(Unbuildable), "BuildFailed", 3),
+        (config("A", "2"), "Running", 4),
+    ] {
+        world.begin_faults();
+        world.settle(&request).await;
+        world.expect(0, reason, live);
+        require(settings() == before, format_args!("the settings have not returned after {request:?}"));
+    }
 }
 
 async fn cancelled(world: &World) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::{AppPhase, Reason, Release, ReleasePhase, annotation, label};
+use bko_apps_core::attempt::{self, ReleaseSettings};
 use bko_apps_core::edge::SleepState;
 use bko_apps_core::project;
 use bko_simulation::{Kind, leap, require, violate};
@@ -161,6 +162,16 @@ impl State {
             return;
         }
         self.check_edge_at_rest(at);
+        let release = |number: Option<u32>| {
+            project.objects.all::<Release>(Kind::Release).find(|it| Some(it.spec.number) == number)
+        };
+        // A deploy that waits for consent to root keeps its settings.
+        if let Some((live, base)) = release(number).zip(release(status.base_release()))
+            && ReleaseSettings::recorded(live).is_some()
+            && reason != "RootImage"
+        {
+            require(!attempt::is_pending(&live.spec, &base.spec), "a failed change stays pending");
+        }
         require(running == wanted, format_args!("it does not end on the live release: {running:?}"));
         if has_secret {
             require(all_serve && is_scaled, "the pods are not those of the live release");

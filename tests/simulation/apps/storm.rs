@@ -15,6 +15,9 @@ pub(crate) async fn tell(world: &World) {
     for (at, name) in names.iter().enumerate() {
         // The others are there to compete for builds.
         world.create(name, "2m");
+        if names.len() == 3 {
+            world.manage_here(at);
+        }
         world.ask(at, &Request::Source(if at == 0 { Flavour::Good } else { Flavour::Plain }));
     }
     for _ in 0..20 {

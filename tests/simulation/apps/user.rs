@@ -56,6 +56,13 @@ impl World {
         self.put(USER, Kind::App, json!({"metadata": metadata, "spec": spec}));
     }
 
+    /// Marks the App as one that only the command line has written, so that its settings return after a failure.
+    pub(crate) fn manage_here(&self, at: usize) {
+        let mut app = self.app(at);
+        app["metadata"]["managedFields"] = json!([{"manager": "bko-install"}]);
+        self.put(USER, Kind::App, app);
+    }
+
     /// `app destroy`.
     pub(crate) fn destroy(&self, at: usize) {
         let namespace = project::namespace(self.state().projects[at].name);

@@ -154,6 +154,9 @@ pub struct DatabaseBackup {
     /// The value of the annotation `shpyrd.io/backup-at` that asked for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
+    /// Whether it belongs to a deleted volume or add-on that had the same name. Only the API sets it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub of_deleted: bool,
 }
 
 /// A key-value store.

@@ -1,6 +1,6 @@
 //! `Build`: one source, built once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube_derive::CustomResource;
@@ -146,6 +146,33 @@ impl Build {
     pub fn settings_folder(&self) -> Option<&String> {
         self.metadata.annotations.as_ref()?.get(super::annotation::SETTINGS_FROM_SOURCE)
     }
+
+    /// Who has asked for it.
+    pub fn actor(&self) -> Option<&String> {
+        self.metadata.annotations.as_ref()?.get(super::annotation::ACTOR)
+    }
+
+    /// Whether its failure quotes lines of its log.
+    pub fn quotes_output(&self) -> bool {
+        self.status.iter().flat_map(|status| &status.failure).any(|failure| failure.cause.contains('\n'))
+    }
+
+    /// Why it has ended without an image, for the App's status and its failed change. Erasing the log does not reach
+    /// those, so this quotes no output, which the condition of an earlier release does.
+    pub(crate) fn why_no_image(&self) -> String {
+        let status = self.status.as_ref();
+        let quoting = status.and_then(|status| status.failure.as_ref()).filter(|_| self.quotes_output());
+        let told = status.and_then(|status| status.conditions.first()).map(|ready| ready.message.clone());
+        quoting.map(BuildFailure::message).or(told).unwrap_or_else(|| "the build produced no image".into())
+    }
+}
+
+impl super::App {
+    /// The numbers of the builds whose logs an administrator has erased.
+    pub fn erased_logs(&self) -> BTreeSet<u32> {
+        let listed = self.metadata.annotations.as_ref().and_then(|all| all.get(super::annotation::ERASED_LOGS));
+        listed.iter().flat_map(|listed| listed.split(',')).filter_map(|number| number.trim().parse().ok()).collect()
+    }
 }
 
 /// A step of a build.
@@ -179,6 +206,20 @@ pub struct BuildFailure {
     /// Its line in the Dockerfile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<u32>,
+}
+
+impl BuildFailure {
+    /// The first line of its cause. The others quote the log.
+    pub(crate) fn cause_without_output(&self) -> &str {
+        self.cause.split('\n').next().unwrap_or_default()
+    }
+
+    /// Where and why it failed. Events and alerts repeat this and cannot be erased, so it quotes no output.
+    pub(crate) fn message(&self) -> String {
+        let line = self.line.map(|line| format!("line {line}: ")).unwrap_or_default();
+        let step = self.step.as_ref().map(|step| format!("{step}: ")).unwrap_or_default();
+        format!("{line}{step}{}", self.cause_without_output())
+    }
 }
 
 /// An image, as far as running it needs.

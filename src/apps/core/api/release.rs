@@ -359,6 +359,27 @@ impl Release {
         self.metadata.annotations.get_or_insert_default().insert(annotation::AWAITS_PULL_SECRETS.into(), "true".into());
     }
 
+    /// The app's image as its deploy has written it, without a digest.
+    pub fn app_image_name(&self) -> String {
+        let written = self.metadata.annotations.as_ref().and_then(|all| all.get(annotation::IMAGE_NAME));
+        written.unwrap_or(&self.spec.image.reference).split('@').next().unwrap_or_default().to_owned()
+    }
+
+    /// The same for the image that a process type runs.
+    pub fn image_name(&self, process: &str) -> String {
+        let Some(own) = self.spec.processes.get(process).filter(|it| it.has_own_image()) else {
+            return self.app_image_name();
+        };
+        let written = own.image.as_ref().unwrap_or(&self.spec.image_of(process).reference);
+        written.split('@').next().unwrap_or_default().to_owned()
+    }
+
+    /// The process types that this rollback has left on their newer image.
+    pub fn kept_images(&self) -> Vec<String> {
+        let names = self.metadata.annotations.as_ref().and_then(|all| all.get(annotation::KEPT_IMAGES));
+        names.into_iter().flat_map(|names| names.split(',')).map(str::to_owned).collect()
+    }
+
     /// Whether the registry has deleted its image to free disk space.
     pub fn is_trimmed(&self) -> bool {
         self.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(annotation::TRIMMED))

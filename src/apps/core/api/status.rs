@@ -33,6 +33,9 @@ pub struct AppStatus {
     /// The annotation `shpyrd.io/request` that it describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_request: Option<String>,
+    /// The results of the last 20 requests that have ended, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<RequestResult>,
     /// Names the project's repository and cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub project_id: Option<String>,
@@ -42,6 +45,9 @@ pub struct AppStatus {
     /// The highest number that a release has had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_release: Option<u32>,
+    /// The release whose settings the App has got since its latest release, after a failed change or a rollback.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub returned_to: Option<u32>,
     /// The highest number that a rehearsal has had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_rehearsal: Option<u32>,
@@ -121,6 +127,13 @@ pub struct AppStatus {
     /// Its previews, and the pull requests that have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previews: Option<PreviewsStatus>,
+}
+
+impl AppStatus {
+    /// The release that the next one starts from.
+    pub fn base_release(&self) -> Option<u32> {
+        self.returned_to.or(self.latest_release)
+    }
 }
 
 /// An App in one word.
@@ -262,6 +275,29 @@ pub struct DryRunAnswer {
     pub hint: Option<String>,
 }
 
+/// How a request has ended.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RequestResult {
+    /// The annotation `shpyrd.io/request`.
+    pub request: String,
+    /// The App's latest build at that time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest_build: Option<u32>,
+    /// Its latest release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest_release: Option<u32>,
+    /// Why it has failed, in one word. Absent if it has succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The same for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// How many instances each process type was to have, without the types whose instances could not start.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub instances: BTreeMap<String, i32>,
+}
+
 /// What came of a request to roll back.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -317,6 +353,9 @@ pub struct ProcessStatus {
     /// The process types that must be ready or have finished before it starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting_for: Vec<String>,
+    /// The later release whose image it runs instead of that of `targetRelease`, because it writes to a volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_release: Option<u32>,
     /// Its runs, if it has a schedule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduleStatus>,

@@ -46,8 +46,7 @@ pub(super) fn observe(pass: &mut Pass<'_>) -> Step {
 /// Those of the App for a deploy, or if somebody has asked anew. Else those of the latest release, which a rollback may
 /// have brought back.
 pub(super) fn next(pass: &mut Pass<'_>, is_deploy: bool) -> Result<Bound, State> {
-    let latest = pass.releases.last().copied().map(|release| &release.spec);
-    let kept = latest.filter(|old| !is_deploy && parts(&old.basis).0 == request(pass));
+    let kept = pass.base().filter(|old| !is_deploy && parts(&old.basis).0 == request(pass));
     let app = pass.app;
     resolve(pass, kept.map_or(&app.spec.bindings, |old| &old.bindings))
 }
@@ -66,6 +65,14 @@ pub(super) fn resolve(pass: &mut Pass<'_>, bindings: &[Binding]) -> Result<Bound
         basis = format!("{basis}/{}", &keyed[..32]);
     }
     Ok(Bound { bindings: bindings.to_vec(), values, basis })
+}
+
+/// The `basis.bindings` of the App's request, with the values that `old` has.
+pub(super) fn with_values_of(pass: &Pass<'_>, old: &Basis) -> String {
+    match parts(old).1 {
+        "" => request(pass),
+        values => format!("{}/{values}", request(pass)),
+    }
 }
 
 /// Whether the variables of bindings differ.

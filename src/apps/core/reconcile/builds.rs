@@ -97,8 +97,14 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
     }
     // After a deletion the project is read again, for which a build that starts must not wait.
     let is_idle = pass.plan.writes.is_empty();
+    let erased = pass.app.erased_logs();
     for build in pass.builds.clone().into_iter().filter(|build| build.phase().has_ended()) {
-        prune(pass, build, is_idle);
+        let has_output = build.quotes_output() || pass.job_of(&build.metadata).is_some();
+        if has_output && erased.contains(&build.spec.number) {
+            erase_log(pass, build);
+        } else {
+            prune(pass, build, is_idle);
+        }
     }
     Ok(())
 }
@@ -241,9 +247,7 @@ fn ended(
     (status.strategy, status.steps) = (report.strategy, std::mem::take(&mut report.steps));
     (status.total_steps, status.cached_steps) = (report.total_steps, report.cached_steps);
     if let Some(failure) = report.failure.take() {
-        let line = failure.line.map(|line| format!("line {line}: ")).unwrap_or_default();
-        let step = failure.step.as_ref().map(|step| format!("{step}: ")).unwrap_or_default();
-        let message = format!("{line}{step}{}", failure.cause);
+        let message = failure.message();
         status.failure = Some(failure);
         return Ok((BuildPhase::Failed, message));
     }
@@ -288,6 +292,19 @@ fn without_result(exit: Option<&ContainerStateTerminated>) -> String {
 fn last_attempt<'a>(pods: &[&'a Pod]) -> Option<&'a Pod> {
     let exit = job::last_exit(pods, CONTAINER);
     pods.iter().copied().find(|pod| job::last_exit(&[*pod], CONTAINER) == exit)
+}
+
+/// Deletes the Job, whose pod has the log, and takes the log's lines out of the failure.
+fn erase_log(pass: &mut Pass<'_>, build: &Build) {
+    if let Some(job) = pass.job_of(&build.metadata) {
+        pass.delete(job);
+    }
+    let mut status = build.status.clone().unwrap_or_default();
+    if let Some(failure) = status.failure.as_mut().filter(|_| build.quotes_output()) {
+        failure.cause = failure.cause_without_output().to_owned();
+        status.conditions = status::ready(&status.conditions, false, &failure.reason, &failure.message(), pass.now);
+        pass.write(Write::status(&Build { status: Some(status), ..build.clone() }));
+    }
 }
 
 fn prune(pass: &mut Pass<'_>, build: &Build, is_idle: bool) {
@@ -346,6 +363,47 @@ mod tests {
         assert!(follow(&mut pass).is_ok());
         observed.builds[1] = json::from_value(pass.plan.writes[0].object()).unwrap();
         assert_eq!(deletes(&observed), [true]);
+    }
+
+    #[test]
+    fn an_erased_log_leaves_no_job_and_no_quoted_line() {
+        let owned = |name: &str, owner: &str| {
+            let owner = json!({"apiVersion": "", "kind": "", "name": owner, "uid": owner});
+            json!({"name": name, "uid": name, "ownerReferences": [owner]})
+        };
+        let failure = json!({"reason": "BuildFailed", "cause": "exit code: 1\nhunter2", "step": "RUN make", "line": 4});
+        let mut failed: BuildStatus = json::from_value(&json!({"phase": "Failed", "failure": failure})).unwrap();
+        assert_eq!(failed.failure.as_ref().unwrap().message(), "line 4: RUN make: exit code: 1");
+        // Earlier releases have quoted the output in the condition too.
+        failed.conditions =
+            status::ready(&[], false, "BuildFailed", "exit code: 1 hunter2", jiff::Timestamp::UNIX_EPOCH);
+        let (mut observed, mut settings) = (Observed::default(), Settings::default());
+        (observed.app.metadata.uid, settings.config.keep) = (Some("app".into()), 10);
+        let (metadata, spec) =
+            (json::from_value(&owned("b2", "app")).unwrap(), BuildSpec { number: 2, ..BuildSpec::default() });
+        observed.builds = vec![Build { metadata, spec, status: Some(failed) }];
+        let of_app = crate::reconcile::images::without_image(&observed.builds[0]);
+        assert_eq!(of_app.message, "build 2: line 4: RUN make: exit code: 1");
+        let ended = json!({"conditions": [{"type": "Failed", "status": "True"}]});
+        observed.jobs.push(json::from_value(&json!({"metadata": owned("job", "b2"), "status": ended})).unwrap());
+        let writes = |observed: &mut Observed, erased: &str| {
+            observed.app.metadata.annotations =
+                Some([(crate::api::annotation::ERASED_LOGS.into(), erased.into())].into());
+            let mut pass = Pass::new(observed, &settings, jiff::Timestamp::UNIX_EPOCH);
+            assert!(follow(&mut pass).is_ok());
+            std::mem::take(&mut pass.plan.writes)
+        };
+        assert!(writes(&mut observed, "1,22").is_empty());
+
+        let erasure = writes(&mut observed, "1,2");
+        assert!(erasure.len() == 2 && matches!(erasure[0], Write::Delete(_)));
+        let build = erasure[1].object();
+        assert!(
+            build["status"]["failure"]["cause"] == "exit code: 1" && !build.to_string().contains("hunter2"),
+            "{build}"
+        );
+        (observed.builds, observed.jobs) = (vec![json::from_value(build).unwrap()], Vec::new());
+        assert!(writes(&mut observed, "1,2").is_empty());
     }
 
     #[test]

@@ -15,7 +15,7 @@ pub(super) fn find(pass: &Pass<'_>, spec: &ReleaseSpec) -> Option<Commit> {
 
 /// The commit's subject, if the release deploys a new build or image. Other releases are named after what they change.
 pub(super) fn subject(pass: &Pass<'_>, spec: &ReleaseSpec, commit: Option<&Commit>) -> Option<String> {
-    let is_new_image = pass.releases.last().is_none_or(|old| old.spec.basis.image != spec.basis.image);
+    let is_new_image = pass.base().is_none_or(|old| old.basis.image != spec.basis.image);
     let subject = commit.map(|commit| commit.subject.clone());
     subject.filter(|subject| spec.reason == Reason::Deploy && is_new_image && !subject.is_empty())
 }

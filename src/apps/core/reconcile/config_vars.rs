@@ -59,7 +59,7 @@ pub(super) fn missing(pass: &Pass<'_>, wanted: &Environment, then: &str) -> Opti
         }
     }
     lacking.retain(|name, _| !needs.get(*name).is_some_and(|need| need.generate));
-    let latest = pass.releases.last().filter(|_| !lacking.is_empty()).map(|release| &release.spec);
+    let latest = pass.base().filter(|_| !lacking.is_empty());
     let given = latest.and_then(|spec| Environment::find(pass, &spec.env_hash));
     let is_in_use = |name: &str| given.as_ref().and_then(|all| all.get(name)).is_some_and(|value| !value.is_empty());
     // A rollback has left behind the deploy that needs more.

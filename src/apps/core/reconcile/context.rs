@@ -16,7 +16,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::{Observed, Plan, Question, Settings, Write};
-use crate::api::{App, AppPhase, AppStatus, Build, ReadySubject, RehearsalPhase, Release, annotation};
+use crate::api::{App, AppPhase, AppStatus, Build, ReadySubject, RehearsalPhase, Release, ReleaseSpec, annotation};
 use crate::config::Config;
 use crate::preview::Terms;
 use crate::quantity::seconds;
@@ -85,6 +85,8 @@ pub(super) struct Pass<'a> {
     pub(super) builds: Vec<&'a Build>,
     /// The App's own, by number.
     pub(super) releases: Vec<&'a Release>,
+    /// Stands in for the latest release, if the App's settings have returned to those of a release since.
+    pub(super) returned: Option<&'a ReleaseSpec>,
     /// As it will be written.
     pub(super) status: AppStatus,
     pub(super) plan: Plan,
@@ -139,6 +141,7 @@ impl<'a> Pass<'a> {
             instant,
             builds,
             releases,
+            returned: None,
             status,
             plan: Plan::default(),
             is_asleep: false,
@@ -213,6 +216,11 @@ impl<'a> Pass<'a> {
 
     pub(super) fn release(&self, number: Option<u32>) -> Option<&'a Release> {
         self.releases.iter().copied().find(|release| Some(release.spec.number) == number)
+    }
+
+    /// What the App is compared with, and what the next release takes its unchanged parts from.
+    pub(super) fn base(&self) -> Option<&'a ReleaseSpec> {
+        self.returned.or_else(|| self.releases.last().copied().map(|latest| &latest.spec))
     }
 
     /// Ends the pass with an update of the App, from which the next pass starts.

@@ -1,12 +1,13 @@
 //! Whether the App asks for something that no release has, and the release for it.
 //!
 //! A release records a hash of each part of the App. A part whose hash is unchanged is taken over from the latest
-//! release. So what a rollback has brought back stays until somebody changes that part.
+//! release, or from the one that the App's settings have returned to (see `attempts`).
 
 use std::collections::BTreeMap;
 
 use bko_base::{json, printable};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube_core::ResourceExt as _;
 use serde_json::Value;
 
 use super::bindings::{self, Bound};
@@ -16,21 +17,38 @@ use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::process_builds::Built;
 use super::{
-    Write, commits, default_env, health_checks, identity, kept_images, openness, process_images, process_secrets,
-    process_users, quota, rehearsals, rollout, schedules, sizes, source_file, volumes,
+    Write, attempts, commits, default_env, health_checks, identity, kept_images, openness, process_images,
+    process_secrets, process_users, quota, rehearsals, rollout, schedules, sizes, source_file, volumes,
 };
 use crate::api::{
     AppPhase, Basis, Commit, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label,
 };
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
-use crate::{mounts, project, promotion, render, root};
+use crate::{attempt, mounts, project, promotion, render, root};
 
 /// Between two looks at a namespace, which nothing watches, while an image waits for consent.
 const CONSENT_SECONDS: u64 = 60;
 
+/// What a new release is made of.
+#[derive(Clone, Copy, PartialEq)]
+enum Made {
+    /// The App's settings.
+    OfApp,
+    /// An earlier release.
+    OfRelease,
+    /// The live release, ahead of a change that the App still asks for.
+    Ahead,
+}
+
 /// Returns what keeps the App from being the latest release, if anything does.
 pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
+    if let Some(state) = config_ahead(pass)? {
+        return Ok(Some(state));
+    }
+    if is_ahead_coming(pass) {
+        return Ok(None);
+    }
     let config = environment::config_vars(pass);
     let wanted = Environment::wanted(pass, &config);
     let checked = validate::spec(&pass.app.spec, pass.config)
@@ -39,7 +57,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     if let Err(problem) = checked.and_then(|()| openness::check_first(pass)) {
         return with_config_alone(pass, problem).map(Some);
     }
-    let latest = pass.releases.last().copied().map(|release| &release.spec);
+    let latest = pass.base();
     let mut basis = basis(pass, &config, latest.map(|spec| spec.basis.image.clone()).unwrap_or_default());
     if let Some(missing) = config_vars::missing(pass, &wanted, config_vars::GOES_ON) {
         return without_config(pass, basis, missing).map(Some);
@@ -71,12 +89,12 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     basis.bindings.clone_from(&bound.basis);
     let spec = match composed(pass, basis.clone(), origin, &wanted, &bound).and_then(|new| fitting(pass, new)) {
         Ok(Some(spec)) => spec,
-        Ok(None) => return Ok(None),
+        Ok(None) => return attempts::settle(pass).map(|()| None),
         Err(problem) => return with_config_alone(pass, problem).map(Some),
     };
     let has_same_image = latest.is_some_and(|old| old.basis.image == basis.image);
     Ok(Some(match identity::decide(pass, spec)? {
-        Ok(spec) => create_if_filled(pass, spec),
+        Ok(spec) => create_if_filled(pass, spec, Made::OfApp),
         // No request for an image would stay open, so a release without the new mount would count as the answer.
         Err(problem) if mounts::is_refusal(&problem) && has_same_image => with_config_alone(pass, problem)?,
         Err(problem) if problem.reason == process_users::REGISTRY_UNAVAILABLE => {
@@ -91,25 +109,63 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     }))
 }
 
-/// While the App's settings are refused, a changed config var is released without them, since it may replace a leaked
-/// key.
+fn is_ahead_coming(pass: &Pass<'_>) -> bool {
+    let coming = pass.coming_release().filter(|_| !pass.is_release_held());
+    coming.is_some_and(|coming| coming.annotations().contains_key(annotation::GOES_AHEAD))
+}
+
+/// Brings a changed config var to the live release while the latest one is held by its rehearsal, or has failed and
+/// the App's settings cannot return. The App's own change is released again afterwards.
+fn config_ahead(pass: &mut Pass<'_>) -> Step<Option<State>> {
+    let Some((live, latest)) = pass.release(pass.status.live_release).zip(pass.base()) else { return Ok(None) };
+    if is_ahead_coming(pass) {
+        return config_alone(pass, latest, Made::Ahead);
+    }
+    let has_failed = pass.status.failure.as_ref().is_some_and(|failure| failure.release == latest.number);
+    let is_stuck = (has_failed || pass.is_release_held()) && attempt::is_pending(&live.spec, latest);
+    let may_run =
+        pass.status.target_release == pass.status.live_release && pass.annotation(annotation::HELD_RELEASE).is_empty();
+    if !is_stuck || !may_run || latest.basis.config == config_basis(pass, &environment::config_vars(pass)) {
+        return Ok(None);
+    }
+    let mut old = attempts::running(pass, live);
+    old.basis.restart.clone_from(&latest.basis.restart);
+    if old.has_images_of(latest) {
+        old.basis.image.clone_from(&latest.basis.image);
+    }
+    config_alone(pass, &old, Made::Ahead)
+}
+
+/// While the App's settings are refused and cannot return, a changed config var is released without them, since it may
+/// replace a leaked key.
 fn with_config_alone(pass: &mut Pass<'_>, refusal: impl Into<State>) -> Step<State> {
-    let (config, refusal) = (environment::config_vars(pass), refusal.into());
-    let changed = environment::keyed(pass, &json::to_value(&config));
-    let latest = pass.releases.last().copied().filter(|_| pass.status.live_release.is_some());
-    let Some(old) = latest.map(|release| &release.spec).filter(|old| old.basis.config != changed) else {
-        return Ok(refusal);
-    };
+    let refusal = refusal.into();
+    attempts::refuse(pass, &refusal)?;
+    let Some(old) = pass.base().filter(|_| pass.status.live_release.is_some()) else { return Ok(refusal) };
+    Ok(config_alone(pass, old, Made::OfRelease)?.unwrap_or(refusal))
+}
+
+/// Releases `old` with the present config vars, if they differ and it can run with them.
+fn config_alone(pass: &mut Pass<'_>, old: &ReleaseSpec, made: Made) -> Step<Option<State>> {
+    let config = environment::config_vars(pass);
+    let changed = config_basis(pass, &config);
+    if old.basis.config == changed {
+        return Ok(None);
+    }
     let missing = config_vars::missing(pass, &Environment::wanted(pass, &config), config_vars::GOES_ON);
-    let Ok(bound) = bindings::resolve(pass, &old.bindings) else { return Ok(refusal) };
+    let Ok(bound) = bindings::resolve(pass, &old.bindings) else { return Ok(None) };
     let environment = Environment::following(pass, &old.env_hash).with_bound(pass, &bound.values);
     if missing.is_some_and(|missing| missing.are_in_use) || environment.check().is_err() {
-        return Ok(refusal);
+        return Ok(None);
     }
     let (basis, env_hash) = (Basis { config: changed, ..old.basis.clone() }, environment.hash(pass));
     let spec = ReleaseSpec { basis, env_hash, reason: Reason::Config, rollback_to: None, ..old.clone() };
-    let Ok(Some(spec)) = fitting(pass, Some(spec)) else { return Ok(refusal) };
-    Ok(identity::decide(pass, spec)?.map_or(refusal, |spec| create_if_filled(pass, spec)))
+    let Ok(Some(spec)) = fitting(pass, Some(spec)) else { return Ok(None) };
+    Ok(identity::decide(pass, spec)?.ok().map(|spec| create_if_filled(pass, spec, made)))
+}
+
+fn config_basis(pass: &Pass<'_>, config: &Variables) -> String {
+    environment::keyed(pass, &json::to_value(config))
 }
 
 /// The request stays open, so that setting the variables alone lets it go on.
@@ -122,7 +178,7 @@ fn without_config(pass: &mut Pass<'_>, basis: Basis, Missing { mut state, are_in
             Answer::Ready(..) | Answer::Released => {}
         }
     }
-    match pass.releases.last().filter(|_| !are_in_use).map(|old| old.spec.basis.env.clone()) {
+    match pass.base().filter(|_| !are_in_use).map(|old| old.basis.env.clone()) {
         Some(env) => without_image(pass, Basis { env, ..basis }, state),
         None => Ok(state),
     }
@@ -130,13 +186,16 @@ fn without_config(pass: &mut Pass<'_>, basis: Basis, Missing { mut state, are_in
 
 /// `state` tells why the image that is asked for cannot run.
 fn without_image(pass: &mut Pass<'_>, basis: Basis, state: State) -> Step<State> {
+    attempts::refuse(pass, &state)?;
     let bound = match bindings::next(pass, false) {
         Ok(bound) => bound,
         Err(unbound) if unbound.phase == AppPhase::Failed => return with_config_alone(pass, state),
         Err(_) => return Ok(state),
     };
     Ok(match in_spite_of_failure(pass, Basis { bindings: bound.basis.clone(), ..basis }, bound) {
-        Ok(Some(spec)) => identity::decide(pass, spec)?.map_or_else(State::from, |spec| create_if_filled(pass, spec)),
+        Ok(Some(spec)) => {
+            identity::decide(pass, spec)?.map_or_else(State::from, |spec| create_if_filled(pass, spec, Made::OfRelease))
+        }
         Ok(None) => state,
         Err(problem) => problem.into(),
     })
@@ -144,7 +203,7 @@ fn without_image(pass: &mut Pass<'_>, basis: Basis, state: State) -> Step<State>
 
 /// A broken build does not keep anybody from changing a config var or a binding, or from restarting or resizing what runs.
 fn in_spite_of_failure(pass: &Pass<'_>, mut basis: Basis, bound: Bound) -> Result<Option<ReleaseSpec>, Problem> {
-    let Some(old) = pass.releases.last().map(|release| &release.spec) else { return Ok(None) };
+    let Some(old) = pass.base() else { return Ok(None) };
     let mut processes = old.processes.clone();
     if sizes::are_requested(&basis, &old.basis) {
         processes = sizes::resized(pass, old)?;
@@ -180,7 +239,7 @@ pub(super) fn basis(pass: &Pass<'_>, config: &Variables, image: String) -> Basis
         image,
         processes: sizes::basis(pass),
         env: format!("{globals}/{env}{}", default_env::basis(pass)),
-        config: environment::keyed(pass, &json::to_value(&config)),
+        config: config_basis(pass, config),
         bindings: String::new(),
         restart: pass.annotation(annotation::RESTARTED_AT).to_owned(),
         rollback: String::new(),
@@ -217,7 +276,7 @@ pub(super) fn composed(
     wanted: &Environment,
     bound: &Bound,
 ) -> Result<Option<ReleaseSpec>, Problem> {
-    let old = pass.releases.last().map(|release| release.spec.clone()).unwrap_or_default();
+    let old = pass.base().cloned().unwrap_or_default();
     let is_deploy = basis.image != old.basis.image;
     let past = past(pass);
     // An image that the App asks for is always held against its processes, so that `scale` with a typo is told.
@@ -287,7 +346,7 @@ fn reason_of_variables(new: &Basis, old: &Basis) -> Reason {
 }
 
 /// An app that runs keeps its defaults. One whose releases have all failed has nothing to keep.
-fn past(pass: &Pass<'_>) -> Past {
+pub(super) fn past(pass: &Pass<'_>) -> Past {
     let running = pass.release(pass.status.live_release).or(pass.coming_release()).map(|release| &release.spec);
     let has_own_web = |spec: &ReleaseSpec| {
         let is_own =
@@ -322,14 +381,20 @@ fn settings(pass: &Pass<'_>, image: &Image, past: Past) -> BTreeMap<String, Proc
 }
 
 /// Kubernetes would leave the name of a missing variable in the value that is made of it.
-fn create_if_filled(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
+fn create_if_filled(pass: &mut Pass<'_>, spec: ReleaseSpec, made: Made) -> State {
     let environment = Environment::find_bound(pass, &spec.env_hash, &spec.bindings);
     let refusal = environment.and_then(|found| config_vars::unfilled(pass, &spec, &found, config_vars::GOES_ON));
-    refusal.unwrap_or_else(|| create(pass, spec))
+    refusal.unwrap_or_else(|| create_as(pass, spec, made))
+}
+
+/// Makes a release with the content of an earlier one.
+pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
+    create_as(pass, spec, Made::OfRelease)
 }
 
 /// Creating the Release allocates its number: of two controllers, one fails.
-pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
+fn create_as(pass: &mut Pass<'_>, spec: ReleaseSpec, made: Made) -> State {
+    let settings = attempts::to_record(pass, &spec, made == Made::OfApp);
     let number = pass.status.latest_release.unwrap_or(0) + 1;
     let asker = asker(pass, &spec).and_then(|metadata| metadata.annotations.as_ref());
     let public = public_variables(pass, &spec);
@@ -361,9 +426,18 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     if !kept.is_empty() {
         metadata.annotations.get_or_insert_default().insert(annotation::KEPT_IMAGES.into(), kept.join(","));
     }
+    if let Some(name) = super::image_names::find(pass, &spec) {
+        metadata.annotations.get_or_insert_default().insert(annotation::IMAGE_NAME.into(), name);
+    }
     Commit::write(commit.as_ref(), &mut metadata);
     rehearsals::stamp(pass, &spec, &mut metadata);
     let mut release = Release { metadata, spec, status: None };
+    if let Some(settings) = settings {
+        settings.record(&mut release);
+    }
+    if made == Made::Ahead {
+        release.annotations_mut().insert(annotation::GOES_AHEAD.into(), "true".into());
+    }
     if may_be_first_on_its_node(pass, &release.spec) {
         release.await_pull_secrets();
     }
@@ -396,20 +470,20 @@ fn public_variables(pass: &Pass<'_>, spec: &ReleaseSpec) -> Vec<String> {
 
 /// The subject of a release whose add-ons are the same, and give other variables.
 fn renewal(pass: &Pass<'_>, public: &[String]) -> String {
-    let old = pass.releases.last().map(|old| public_variables(pass, &old.spec)).unwrap_or_default();
+    let old = pass.base().map(|old| public_variables(pass, old)).unwrap_or_default();
     let added = public.iter().find(|name| !old.contains(name)).map(|name| format!("Add {name}"));
     let removed = old.iter().find(|name| !public.contains(name)).map(|name| format!("Remove {name}"));
     added.or(removed).unwrap_or_else(|| "New credentials".into())
 }
 
 fn has_new_credentials(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
-    spec.reason == Reason::Bind && pass.releases.last().is_some_and(|old| old.spec.bindings == spec.bindings)
+    spec.reason == Reason::Bind && pass.base().is_some_and(|old| old.bindings == spec.bindings)
 }
 
 /// The object whose annotations tell who asked for a release. They stay there, but speak of one request.
 fn asker<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a ObjectMeta> {
     let is_automatic = pass.builds.iter().any(|build| build.spec.automatic && Some(build.spec.number) == spec.build);
-    let has_new_vars = pass.releases.last().is_some_and(|old| old.spec.basis.config != spec.basis.config);
+    let has_new_vars = pass.base().is_some_and(|old| old.basis.config != spec.basis.config);
     match spec.reason {
         Reason::Globals => None,
         Reason::Bind if has_new_credentials(pass, spec) => None,

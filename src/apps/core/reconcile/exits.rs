@@ -6,7 +6,7 @@
 use k8s_openapi::api::core::v1::Pod;
 
 use super::context::{Pass, label};
-use super::{prestart, revision};
+use super::{kept_images, prestart, revision};
 use crate::api::{InstanceExit, Release, label};
 
 const MAX_EXITS: usize = 20;
@@ -35,7 +35,8 @@ fn with_release(pass: &Pass<'_>, pod: &Pod, exit: InstanceExit) -> Option<Instan
     let spec = deployment.as_ref().and_then(|deployment| deployment.spec.as_ref());
     let is_current = spec.is_none_or(|spec| revision::of_template(&spec.template) == Some(template));
     let existed = |release: &&Release| release.metadata.creation_timestamp.as_ref() <= Some(&exit.at);
-    let present = prestart::release_of(pass, &exit.process).filter(|_| is_current).filter(existed);
+    let present = prestart::release_of(pass, &exit.process).map(|it| kept_images::release_of(pass, it, &exit.process));
+    let present = present.filter(|_| is_current).filter(existed);
     let release = present.or_else(|| {
         let mut live = pass.releases.iter().rev().filter_map(|it| Some((*it, it.status.as_ref()?.live_at.as_ref()?)));
         let (release, since) = live.find(|(_, since)| **since <= exit.at)?;

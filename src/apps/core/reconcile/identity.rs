@@ -13,7 +13,7 @@ const HOME: &str = "HOME";
 /// It refuses a release whose program, as that user, would not write to one of its volumes.
 pub(super) fn decide(pass: &Pass<'_>, spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
     super::pod_defaults::read_pods(pass)?;
-    let latest = pass.releases.last().map(|release| &release.spec);
+    let latest = pass.base();
     let variables = Environment::wanted(pass, &environment::config_vars(pass));
     let of_app = if spec.is_imageless() { Ok(spec) } else { with_user(pass, spec)? };
     let decided = match of_app {

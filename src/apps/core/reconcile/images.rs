@@ -9,13 +9,14 @@ use super::{
     ImageQuery, Observed, Question, Unavailable, Write, connection, openness, process_builds, source_file, support,
 };
 use crate::api::{
-    App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, ProcessBuilds, ReadySubject, Source, annotation,
-    label,
+    App, AppPhase, Basis, Build, BuildPhase, BuildSpec, Git, Image, Pinned, ProcessBuilds, ReadySubject, ReleaseSpec,
+    Source, annotation, label,
 };
 use crate::config::{Config, REGISTRY, STORE};
 use crate::connection::{SOURCE, follows, is_held};
 use crate::credentials::{self, CredentialKind, Login};
 use crate::project::{self, User};
+use crate::rehearsal_request::is_rehearsal_build;
 use crate::validate::{ARCHITECTURES, Problem};
 use crate::{image, no_cache, promotion, render, static_site};
 
@@ -23,6 +24,9 @@ use crate::{image, no_cache, promotion, render, static_site};
 pub(super) const RECHECK: u64 = 300;
 /// Before a registry or a Git server that failed is asked again.
 pub(super) const RETRY: u64 = 15;
+/// What follows the request in `basis.image`: see [`rolled_back`] and [`returned`].
+const ROLLBACK: &str = "/rollback";
+const RETURNED: &str = "/returned/";
 
 /// An image, and where it is from.
 #[derive(Clone, PartialEq)]
@@ -72,7 +76,44 @@ pub(super) fn request(pass: &Pass<'_>) -> String {
 
 /// The `basis.image` of a rollback. It holds until the request changes, whatever is built or pushed.
 pub(super) fn rolled_back(pass: &Pass<'_>) -> String {
-    format!("{}/rollback", request(pass))
+    format!("{}{ROLLBACK}", request(pass))
+}
+
+/// Whether a release has the image of a rollback.
+pub(super) fn is_rollback(basis: &Basis) -> bool {
+    basis.image.ends_with(ROLLBACK)
+}
+
+/// The `basis.image` of an App whose settings have returned to those of `release`. It names the last build and the
+/// last commit of the source, so that neither is tried again, and a later commit is.
+pub(super) fn returned(pass: &Pass<'_>, release: &ReleaseSpec) -> String {
+    let branch = |source: &Source| source.git.as_ref().map(|git| (git.url.clone(), git.revision.clone()));
+    let followed = pass.app.spec.source.as_ref().and_then(branch);
+    let is_of_branch = |build: &&Build| branch(&build.spec.source) == followed && !is_rehearsal_build(build);
+    let built = pass.builds.iter().copied().rfind(is_of_branch).map(|build| &build.spec.revision);
+    let commit = built.unwrap_or(&release.revision).as_deref().filter(|_| followed.is_some()).unwrap_or_default();
+    let last = source_file::last_build(pass).map_or(0, |build| build.spec.number);
+    format!("{}{RETURNED}{last}/{commit}", request(pass))
+}
+
+/// The build and the commit in such a text.
+fn given_up(released: &str, request: &str) -> Option<(u32, Option<String>)> {
+    let (build, commit) = released.strip_prefix(request)?.strip_prefix(RETURNED)?.split_once('/')?;
+    Some((build.parse().ok()?, (!commit.is_empty()).then(|| commit.to_owned())))
+}
+
+/// Whether a rollback, or a return of the App's settings, has answered its request with an earlier image.
+pub(super) fn is_settled(pass: &Pass<'_>) -> bool {
+    let (request, released) = (request(pass), pass.base().map_or("", |base| base.basis.image.as_str()));
+    released.strip_prefix(&request).is_some_and(|rest| rest == ROLLBACK || rest.starts_with(RETURNED))
+}
+
+/// Whether the App asks for no image beyond those that were released or given up.
+pub(super) fn is_answered(pass: &Pass<'_>) -> bool {
+    let (request, released) = (request(pass), pass.base().map_or("", |base| base.basis.image.as_str()));
+    let built = source_file::last_build(pass).filter(|build| build.spec.basis == request).map(|it| it.spec.number);
+    let has_build = |rest: &str| built <= rest.split('/').find_map(|word| word.parse::<u32>().ok());
+    released.strip_prefix(&request).is_some_and(|rest| rest == ROLLBACK || has_build(rest))
 }
 
 pub(super) fn inspect(pass: &Pass<'_>, reference: &str, secret: Option<&String>) -> Step<Result<Image, Unavailable>> {
@@ -145,7 +186,7 @@ fn git_login(pass: &Pass<'_>, git: &Git) -> Option<Login> {
 
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
     pass.status.conditions.retain(|condition| condition.type_ != SOURCE);
-    let released = pass.releases.last().map_or("", |release| release.spec.basis.image.as_str());
+    let released = pass.base().map_or("", |base| base.basis.image.as_str());
     let request = request(pass);
     match (&pass.app.spec.source, &pass.app.spec.image) {
         _ if released == rolled_back(pass) => {
@@ -153,6 +194,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
             Ok(Answer::Released)
         }
         (Some(source), _) => built(pass, source, request, released),
+        (None, Some(_)) if given_up(released, &request).is_some() => Ok(Answer::Released),
         (None, Some(reference)) => pinned(pass, reference, request, released),
         (None, None) if !released.is_empty() => Ok(Answer::Released),
         (None, None) => Ok(Answer::Waiting(State::new(AppPhase::Pending, "NoSource", "nothing is deployed yet"))),
@@ -249,10 +291,13 @@ fn commit(pass: &mut Pass<'_>, git: &Git, request: &str, built: Option<&str>) ->
 }
 
 fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) -> Step<Answer> {
-    let latest = source_file::last_build(pass).filter(|build| build.spec.basis == request);
-    let release = pass.releases.last().filter(|_| released.starts_with(&request));
+    let given_up = given_up(released, &request);
+    let is_open = |build: &&Build| given_up.as_ref().is_none_or(|(last, _)| build.spec.number > *last);
+    let latest = source_file::last_build(pass).filter(|build| build.spec.basis == request).filter(is_open);
+    let release = pass.base().filter(|_| released.starts_with(&request));
     // The revision that has answered this request, if any has.
-    let known = latest.map(|build| &build.spec.revision).or(release.map(|release| &release.spec.revision));
+    let known = latest.map(|build| &build.spec.revision).or(given_up.as_ref().map(|(_, commit)| commit));
+    let known = known.or(release.map(|release| &release.revision));
     let last = known.and_then(Option::as_deref);
     let revision = match source.git.as_ref().map(|git| commit(pass, git, &request, last)).transpose()? {
         None => source.blob.as_ref().and_then(|blob| blob.r#ref.clone()),
@@ -299,7 +344,7 @@ pub(super) fn without_image(build: &Build) -> State {
     if !build.phase().has_ended() {
         return under_way(number, build.phase(), ready.map_or("", |ready| &ready.message));
     }
-    let (reason, why) = ready.map_or(("BuildFailed", "the build produced no image"), |one| (&one.reason, &one.message));
+    let (reason, why) = (ready.map_or("BuildFailed", |ready| ready.reason.as_str()), build.why_no_image());
     let subject = ReadySubject { build: Some(number), ..ReadySubject::default() };
     State::new(AppPhase::Failed, reason, format!("build {number}: {why}")).about(subject)
 }
@@ -356,6 +401,9 @@ pub(super) fn create(pass: &mut Pass<'_>, mut spec: BuildSpec) -> u32 {
     let mut metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
     if let Some(blob) = spec.source.blob.as_ref().filter(|it| it.sha256 == pass.annotation(annotation::SETTINGS_OF)) {
         metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_OF.into(), blob.sha256.clone());
+    }
+    if let Some(actor) = Some(pass.annotation(annotation::ACTOR)).filter(|actor| !actor.is_empty() && !spec.automatic) {
+        metadata.annotations.get_or_insert_default().insert(annotation::ACTOR.into(), actor.into());
     }
     if let Some(folder) = source_file::folder(pass, spec.automatic) {
         metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_FROM_SOURCE.into(), folder);

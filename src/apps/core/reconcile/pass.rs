@@ -11,9 +11,9 @@ use serde_json::Value;
 use super::context::{Pass, State, Step, Stop};
 use super::stopped_writers::Stops;
 use super::{
-    Observed, Plan, Question, Settings, Write, bindings, builds, connection, desired, disk_stop, exits, held_release,
-    kept_images, new_volumes, openness, order, process_secrets, rehearsal_request, rehearsals, releases, restored,
-    rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, Write, attempts, bindings, builds, connection, desired, disk_stop, exits,
+    held_release, kept_images, new_volumes, openness, order, process_secrets, rehearsal_request, rehearsals, releases,
+    restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, ReadySubject, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -36,7 +36,10 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
     if let Some(plan) = route::guard(app, &observed.edge.route) {
         return Ok(plan);
     }
-    let mut pass = Pass::new(observed, settings, now);
+    let pass = Pass::new(observed, settings, now);
+    let returned = attempts::base(&pass);
+    let mut pass = Pass { returned: returned.as_ref(), ..pass };
+    pass.status.returned_to = returned.as_ref().map(|base| base.number);
     if observed.capacity.is_some() {
         // Nothing watches the pods of other projects.
         pass.again(30);
@@ -167,7 +170,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
         Some(trouble) if pass.coming_release().is_none() => trouble,
         _ => course,
     };
-    let state = held_release::explain(pass, wish.unwrap_or(course));
+    let state = held_release::explain(pass, wish.unwrap_or_else(|| attempts::explain(pass, course)));
     let phase = state.phase;
     status::finish(pass, state);
     standby::keep(pass, phase)

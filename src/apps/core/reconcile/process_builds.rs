@@ -51,8 +51,7 @@ pub(super) fn digests_by_inputs(build: &Build) -> BTreeMap<String, String> {
 /// The image of a process without a new build: the one that it has in the latest release, or else that of a process
 /// there with an equal build.
 pub(super) fn released(pass: &Pass<'_>, name: &str, process: &Process) -> Result<Image, Problem> {
-    let found = pass.releases.last().and_then(|latest| {
-        let spec = &latest.spec;
+    let found = pass.base().and_then(|spec| {
         let is_equal = |other: &str| spec.processes.get(other).is_some_and(|other| other.build == process.build);
         let own = spec.built_images().find(|(other, _)| *other == name);
         own.or_else(|| spec.built_images().find(|(other, _)| is_equal(other)))

@@ -14,9 +14,9 @@ use super::context::{Pass, State, Step, Stop, hash};
 use super::images::{self, Answer, Origin};
 use super::process_builds::{self, Built};
 use crate::api::{AppPhase, Image, Pinned, Process, ProcessImage, ReleaseSpec, ResolvedProcess, annotation};
-use crate::image;
 use crate::promotion::Promotion;
 use crate::validate::{self, Problem};
+use crate::{history, image};
 
 /// How many images the status remembers: those of a deploy and of a rehearsal, twice over.
 const MOST_PENDING: usize = 4 * image::MOST_PROCESSES;
@@ -48,7 +48,7 @@ pub(super) fn basis(pass: &Pass<'_>) -> String {
 /// Whether the annotation asks for digests, and the latest release has not answered that.
 pub(super) fn is_update(pass: &Pass<'_>) -> bool {
     let asked = basis(pass);
-    !asked.is_empty() && pass.releases.last().is_none_or(|latest| latest.spec.basis.pins != asked)
+    !asked.is_empty() && pass.base().is_none_or(|latest| latest.basis.pins != asked)
 }
 
 fn updates(pass: &Pass<'_>) -> Result<BTreeMap<String, Update>, Problem> {
@@ -70,19 +70,6 @@ fn repository(reference: &str) -> &str {
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(repository, _)| repository)
 }
 
-/// What `written` was pinned to in the last release with this process. A new process shares the digest of another that
-/// names the same image, so that a worker runs the version of its server.
-fn released<'a>(pass: &Pass<'a>, process: &str, written: &str) -> Option<&'a Image> {
-    let pin_in = |spec: &'a ReleaseSpec, name: &str| -> Option<&'a Image> {
-        (spec.processes.get(name)?.image.as_deref() == Some(written)).then(|| spec.image_of(name))
-    };
-    let last = pass.releases.iter().copied().rfind(|release| release.spec.processes.contains_key(process));
-    last.and_then(|release| pin_in(&release.spec, process)).or_else(|| {
-        let latest = &pass.releases.last().copied()?.spec;
-        latest.processes.keys().find_map(|name| pin_in(latest, name))
-    })
-}
-
 /// Names an answer in the status. It holds for one request.
 fn pending_key(pass: &Pass<'_>, reference: &str) -> String {
     hash(&json::to_value(&(images::request(pass), reference)))
@@ -97,7 +84,8 @@ fn wanted<'a>(pass: &Pass<'a>) -> Result<Vec<Wanted<'a>>, Problem> {
         let has_digest = |image: &&Image| digest.is_none_or(|digest| image.reference.ends_with(digest.as_str()));
         let key = pending_key(pass, &reference);
         let pending = pass.status.pending_images.iter().find(|pinned| pinned.basis == key);
-        let known = released(pass, process, written).filter(has_digest).or(pending.map(|it| &it.image)).cloned();
+        let released = history::pinned(&pass.releases, pass.returned, process, written);
+        let known = released.filter(has_digest).or(pending.map(|it| &it.image)).cloned();
         all.push(Wanted { process, reference, pull_secret: images::pull_secret(pass, Some(written.as_str())), known });
     }
     Ok(all)
@@ -105,9 +93,8 @@ fn wanted<'a>(pass: &Pass<'a>) -> Result<Vec<Wanted<'a>>, Problem> {
 
 /// The built images that a promotion has brought, unless a rollback has replaced them since.
 fn promoted<'a>(pass: &Pass<'a>) -> Vec<Wanted<'a>> {
-    let (app, latest) = (pass.app, pass.releases.last().copied().map(|latest| &latest.spec));
-    let is_rolled_back = latest.is_some_and(|latest| latest.basis.image == images::rolled_back(pass));
-    let mut references = Promotion::of(app).filter(|_| !is_rolled_back).unwrap_or_default().built;
+    let (app, latest) = (pass.app, pass.base());
+    let mut references = Promotion::of(app).filter(|_| !images::is_settled(pass)).unwrap_or_default().built;
     let mut all = Vec::new();
     for (process, _) in app.spec.processes.iter().filter(|(_, settings)| settings.build.is_some()) {
         let Some(reference) = references.remove(process) else { continue };
@@ -178,10 +165,10 @@ fn pins(pass: &Pass<'_>, built: &Built) -> Result<BTreeMap<String, ProcessImage>
 /// What came of the App's request for an image. For an app without one of its own, that of its main process answers.
 pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
     let answer = images::answer(pass)?;
-    let released = pass.releases.last().map(|latest| latest.spec.basis.image.clone()).unwrap_or_default();
+    let released = pass.base().map(|latest| latest.basis.image.clone()).unwrap_or_default();
     let promotion = Promotion::of(pass.app);
     let awaits_source = pass.app.spec.has_process_builds() && promotion.is_none() && pass.releases.is_empty();
-    if !pass.app.spec.is_imageless() || awaits_source || released == images::rolled_back(pass) {
+    if !pass.app.spec.is_imageless() || awaits_source || images::is_settled(pass) {
         return Ok(answer);
     }
     let mut all = match look_up(pass)?.and_then(|()| pins(pass, &Built::new()).map_err(State::from)) {

@@ -82,7 +82,8 @@ fn delete_unused_secrets(pass: &mut Pass<'_>, pending: Option<&RehearsalRequest>
 /// Runs `step` with `app` in place of the observed App, and keeps the step's writes and status.
 fn with_app<T>(pass: &mut Pass<'_>, app: &App, step: impl FnOnce(&mut Pass<'_>) -> T) -> T {
     let (status, plan) = (mem::take(&mut pass.status), mem::take(&mut pass.plan));
-    let mut other = Pass { app, status, plan, ..Pass::new(pass.observed, pass.settings, pass.now) };
+    let mut other =
+        Pass { app, status, plan, returned: pass.returned, ..Pass::new(pass.observed, pass.settings, pass.now) };
     let outcome = step(&mut other);
     (pass.status, pass.plan) = (other.status, other.plan);
     outcome

@@ -65,7 +65,13 @@ fn decide<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
         let deploy = old.annotations().get(annotation::DEPLOYED_AT);
         deploy.is_some_and(|deploy| deploy == pass.annotation(annotation::DEPLOYED_AT))
     };
-    let is_open = pass.releases.last().copied().is_some_and(|last| is_stopped(last) && is_of_last_deploy(last));
+    // A release with the images that run, such as one for a config var, neither brings that migration nor ends it.
+    let live = pass.release(pass.status.live_release);
+    let runs = |other: &ReleaseSpec| live.is_some_and(|live| live.spec.has_images_of(other));
+    let first = pass.releases.iter().find(|old| was_live(old) && runs(&old.spec)).map(|old| old.spec.number);
+    let repeats = |old: &ReleaseSpec| runs(old) && Some(old.number) > first && old.rollback_to.is_none();
+    let last = pass.releases.iter().copied().rfind(|old| !repeats(&old.spec));
+    let is_open = !runs(spec) && last.is_some_and(|last| is_stopped(last) && is_of_last_deploy(last));
     match pass.release(spec.rollback_to).or_else(same_image) {
         Some(old) if was_live(old) && spec.rollback_to.is_some() => None,
         // Else a config var or a restart would release what a rehearsal has stopped. The setting may be gone, since

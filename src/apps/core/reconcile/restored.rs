@@ -133,13 +133,13 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
             }
             let mut old = saved_images::substituted(pass, &live.spec)?.unwrap_or_else(|| live.spec.clone());
             // With the basis of the latest release, the App asks for nothing that it did not ask for before.
-            let basis = pass.releases.last().map_or(&live.spec.basis, |latest| &latest.spec.basis).clone();
+            let basis = pass.base().unwrap_or(&live.spec).basis.clone();
             old.take_rebuilt(image, &status.images);
             let (build, reason) = (Some(number), Reason::Deploy);
             Ok(desired::create(pass, ReleaseSpec { build, basis, reason, rollback_to: None, ..old }))
         }
         _ => {
-            let why = status.conditions.first().map_or("the build produced no image", |ready| &ready.message);
+            let why = build.why_no_image();
             Ok(gone(&format!("build {number} could not rebuild it ({why})")))
         }
     }

@@ -6,7 +6,7 @@ use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
 use super::{
     Unavailable, bindings, config_vars, default_env, desired, images, kept_images, openness, process_secrets, quota,
-    sizes, status, volumes,
+    status, volumes,
 };
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
 use crate::restore_point::Moves;
@@ -38,7 +38,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         return refuse(pass, request, format!("bindings: {why}"));
     }
     let number = old.spec.number;
-    let content = if with_images { old.spec.clone() } else { kept_images::keep_in(pass, &old.spec) };
+    let content = kept_images::content(pass, &old.spec, with_images);
     match unavailable_image(pass, &content)? {
         None => {}
         Some((reference, Unavailable::Missing(why))) => {
@@ -79,7 +79,6 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
         Ok(spec) => spec,
         Err(state) => return Ok(Some(state)),
     };
-    sizes::drop_failed(pass, &old.spec)?;
     // Else the next `config set` would bring back the values that are left behind here.
     restore(pass, &config);
     Ok(Some(desired::create(pass, spec)))

@@ -42,13 +42,8 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], are_releases_cur
     match coming {
         _ if !are_releases_current => Ok(between(pass, failure.as_ref())),
         Some(release) if cancel::names_release(pass, release.spec.number) => {
-            let back = |live| {
-                format!(
-                    "the next release would include the same change: discard it with `bko-install app rollback {live}`"
-                )
-            };
             let problem = Problem::new(CANCELLED, "the release was cancelled");
-            fail(pass, release, Finding { problem, hint: live.map(back), pod: None })
+            fail(pass, release, Finding { problem, hint: None, pod: None })
         }
         Some(release) if held_release::is_blocked(pass, latest) => Ok(preparing(release.spec.number)),
         Some(release) if pass.status.target_release == latest => roll(pass, release, health, workloads),

@@ -33,7 +33,7 @@ pub(super) fn release(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let is_coming = latest.spec.number > live.spec.number && latest.phase().is_under_way();
     if !is_coming || substituted(pass, &latest.spec)?.is_some() {
         // With the basis of the latest release, the App asks for nothing that it did not ask for before.
-        let basis = latest.spec.basis.clone();
+        let basis = pass.base().unwrap_or(&latest.spec).basis.clone();
         let spec = ReleaseSpec { basis, reason: Reason::Deploy, rollback_to: None, ..spec };
         return Ok(Some(desired::create(pass, spec)));
     }

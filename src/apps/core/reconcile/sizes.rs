@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bko_base::json;
 
-use super::context::{Pass, Step, hash};
+use super::context::{Pass, hash};
 use crate::api::{Basis, Process, ReleaseSpec, annotation};
 use crate::config::{Config, reference_sizes};
 use crate::fit::{DOES_NOT_FIT, Resize};
@@ -80,62 +80,11 @@ pub(super) fn check_fit(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) 
     })
 }
 
-/// For a rollback to `target`: resets the App's sizes that were asked for after the live release, and never went live.
-/// A deploy keeps the sizes that its file does not name, and would try them again.
-pub(super) fn drop_failed(pass: &Pass<'_>, target: &ReleaseSpec) -> Step {
-    let Some(live) = pass.release(pass.status.live_release).filter(|_| pass.preview.is_none()) else { return Ok(()) };
-    let (live, now, mut processes) = (&live.spec, basis(pass), pass.app.spec.processes.clone());
-    for (name, asked) in &mut processes {
-        let Some(running) = live.processes.get(name) else { continue };
-        let resolves_to = |given: &Process, released: &Process| {
-            let sized = validate::sized(name, given.clone(), pass.config, live.image_defaults);
-            sized.is_ok_and(|sized| sized.resources == released.resources)
-        };
-        let is_wanted = target.processes.get(name).into_iter().chain([running]).any(|one| resolves_to(asked, one));
-        if is_wanted || word(&now, name) == word(&live.basis.processes, name) {
-            continue;
-        }
-        let candidates = [(None, None), (running.size.clone(), None), (None, running.resources.clone())];
-        let candidates = candidates.map(|(size, resources)| Process { size, resources, ..asked.clone() });
-        if let Some(earlier) = candidates.into_iter().find(|candidate| resolves_to(candidate, running)) {
-            *asked = earlier;
-        }
-    }
-    if processes == pass.app.spec.processes {
-        return Ok(());
-    }
-    Err(pass.change_app(|app| app.spec.processes = processes))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn a_rollback_drops_only_a_size_that_never_went_live() {
-        use super::super::context::Stop;
-        use super::super::{Observed, Settings};
-
-        let settings = Settings::default();
-        let size_after_rollback = |when_released: &str, asked: &str| {
-            let process = |size: &str| Process { size: Some(size.into()), ..Process::default() };
-            let (mut observed, mut live) = (Observed::default(), crate::api::Release::default());
-            observed.app.spec.processes.insert("web".into(), process(when_released));
-            live.spec.basis.processes = basis(&Pass::new(&observed, &settings, jiff::Timestamp::UNIX_EPOCH));
-            let running = validate::sized("web", process("small"), &settings.config, false).unwrap();
-            live.spec.processes.insert("web".into(), running);
-            observed.app.spec.processes.insert("web".into(), process(asked));
-            let mut pass = Pass::new(&observed, &settings, jiff::Timestamp::UNIX_EPOCH);
-            (pass.releases, pass.status.live_release) = (vec![&live], Some(0));
-            let Err(Stop::Change(writes)) = drop_failed(&pass, &live.spec) else { return json!(asked) };
-            writes[0].object()["spec"]["processes"]["web"]["size"].clone()
-        };
-        assert_eq!(size_after_rollback("small", "dedicated-m"), "small");
-        // The live release is itself a rollback, from a size that has run.
-        assert_eq!(size_after_rollback("tiny", "tiny"), "tiny");
-    }
 
     #[test]
     fn the_catalog_has_the_hash_that_stored_releases_have_until_a_size_changes() {

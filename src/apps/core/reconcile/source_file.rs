@@ -99,7 +99,7 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
     // A preview has no data to lose, and no deployer who could agree.
     if !is_preview {
         switches::check(&app, Some((&file.place, &file.settings.bindings)), live, &config_vars, agreed)
-            .and_then(|()| volume_moves::check(&app.spec, &file.place, &file.settings, agreed))
+            .and_then(|()| volume_moves::check(&app, &file.place, &file.settings, agreed))
             .map_err(|why| refusal("SwitchRefused", why))?;
     }
     settings_file::apply(&file.settings, &mut app);

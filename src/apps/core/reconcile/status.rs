@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time
 use kube_core::Resource as _;
 
 use super::context::{LONGEST_MESSAGE, Pass, State};
-use super::{Write, schedules};
+use super::{Write, requests, schedules};
 use crate::api::{
     AUTOSCALING, App, AppPhase, AppStatus, CertificateState, DOMAINS_READY, DRILL, DomainStatus, MANAGER, READY,
     WAITING_FOR_ACCEPTANCE, annotation,
@@ -99,6 +99,7 @@ pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Times
     if app.status.as_ref() == Some(&status) {
         return Vec::new();
     }
+    requests::record(app, &mut status, state);
     let is_warning = state.phase == AppPhase::Failed
         || state.reason.ends_with("Unavailable")
         || state.reason == WAITING_FOR_ACCEPTANCE;

@@ -1,5 +1,6 @@
 //! The claim of each Volume. It outlives the Volume, unless that says otherwise.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use bko_base::condition;
@@ -21,24 +22,33 @@ use crate::api::{
 use crate::mounts::inherited;
 use crate::quantity::millis;
 use crate::validate::Problem;
-use crate::{claims, project, render};
+use crate::{claims, deletion, project, quota_refusal, render};
 
 const REFUSED: &str = "ClaimRefused";
 /// Before a claim that was refused is written again.
 const REFUSED_SECONDS: u32 = 300;
 
 fn find<'a>(pass: &Pass<'a>, name: &str) -> Option<&'a Volume> {
-    let mut present = pass.observed.volumes.iter().filter(|volume| volume.metadata.deletion_timestamp.is_none());
-    present.find(|volume| volume.metadata.name.as_deref() == Some(name)).map(AsRef::as_ref)
+    find_among(&pass.observed.volumes, name)
+}
+
+fn find_among<'a, V: Borrow<Volume>>(volumes: &'a [V], name: &str) -> Option<&'a Volume> {
+    let mut all = volumes.iter().map(<V as Borrow<Volume>>::borrow);
+    all.find(|volume| volume.metadata.deletion_timestamp.is_none() && volume.metadata.name.as_deref() == Some(name))
+}
+
+/// The name of the first volume that limits a process to one instance. A volume that does not exist yet counts.
+pub fn unshared_volume<'a, V: Borrow<Volume>>(process: &'a Process, volumes: &[V]) -> Option<&'a str> {
+    process.volumes.iter().map(|mount| mount.name.as_str()).find(|name| is_on_one_node(volumes, name))
 }
 
 /// Whether a process mounts a volume that takes one instance.
 pub(super) fn is_single(pass: &Pass<'_>, process: &Process) -> bool {
-    process.volumes.iter().any(|mount| is_on_one_node(pass, &mount.name))
+    unshared_volume(process, &pass.observed.volumes).is_some()
 }
 
-fn is_on_one_node(pass: &Pass<'_>, volume: &str) -> bool {
-    find(pass, volume).is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce)
+fn is_on_one_node<V: Borrow<Volume>>(volumes: &[V], name: &str) -> bool {
+    find_among(volumes, name).is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce)
 }
 
 /// Keeps the pod of a process beside those with which it shares a volume that only one node can mount. Among several
@@ -46,7 +56,8 @@ fn is_on_one_node(pass: &Pass<'_>, volume: &str) -> bool {
 pub(super) fn colocate(pass: &Pass<'_>, pod: Option<&mut PodSpec>, release: &Release, name: &str) {
     let (Some(pod), Some(process)) = (pod, release.spec.processes.get(name)) else { return };
     let mounts = inherited::of_process(&release.spec, name, process);
-    let (mut neighbours, distant) = render::neighbours(&release.spec, &mounts, |volume| is_on_one_node(pass, volume));
+    let (mut neighbours, distant) =
+        render::neighbours(&release.spec, &mounts, |volume| is_on_one_node(&pass.observed.volumes, volume));
     neighbours.insert(name);
     if neighbours.len() > 1 {
         render::beside(pod, &neighbours);
@@ -115,6 +126,8 @@ fn is_refused(pass: &Pass<'_>, volume: &Volume) -> bool {
 /// The write for a Volume whose claim the API server refuses. Passes then leave the claim alone for a while, so that
 /// it holds nothing else back.
 pub fn claim_refused(volume: &Volume, message: &str, now: Timestamp) -> Write {
+    let excess = quota_refusal::describe(message);
+    let message = excess.as_deref().unwrap_or(message);
     let status = VolumeStatus {
         phase: Some(VolumePhase::Failed),
         conditions: with_ready(volume, status::ready(&[], false, REFUSED, message, now)),
@@ -157,15 +170,68 @@ fn free_deleted_claims(pass: &mut Pass<'_>) {
     }
 }
 
+/// Whether somebody has asked to delete the data of a volume.
+fn is_to_be_erased(pass: &Pass<'_>, volume: &Volume) -> bool {
+    volume.metadata.annotation(deletion::ERASE).is_some_and(|request| request == deletion::erase_request(pass.app))
+}
+
+/// Whether the App mounts a volume, or a release that runs, is rolling out or would return after a failure.
+fn is_in_use(pass: &Pass<'_>, volume: &str) -> bool {
+    let releases = [pass.status.target_release, pass.status.live_release].map(|number| pass.release(number));
+    let mut all =
+        releases.into_iter().flatten().map(|release| &release.spec.processes).chain([&pass.app.spec.processes]);
+    all.any(|processes| !mounted_by(processes, volume).is_empty())
+}
+
+/// Removes the request for a volume that is in use, so that it cannot later delete what the app writes now.
+fn withdraw_erasure(pass: &mut Pass<'_>, volume: &Volume) {
+    let mut kept = volume.clone();
+    kept.metadata.annotations.get_or_insert_default().remove(deletion::ERASE);
+    pass.write(Write::update(&kept));
+}
+
+/// Deletes the claim, and then says so in the status. The caller that waits for this deletes the Volume.
+fn erase(pass: &mut Pass<'_>, volume: &Volume, claim: Option<&PersistentVolumeClaim>) {
+    if let Some(claim) = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none()) {
+        pass.delete(claim);
+        return;
+    }
+    let message = "the volume's data was deleted on request, and the volume can be deleted";
+    let status = Some(VolumeStatus {
+        phase: Some(VolumePhase::Pending),
+        conditions: with_ready(volume, status::ready(conditions(volume), false, deletion::ERASED, message, pass.now)),
+        observed_generation: volume.metadata.generation,
+        ..volume.status.clone().unwrap_or_default()
+    });
+    if status != volume.status {
+        pass.write(Write::status(&Volume { status, ..volume.clone() }));
+    }
+}
+
 pub(super) fn keep(pass: &mut Pass<'_>) {
     free_deleted_claims(pass);
     for volume in pass.observed.volumes.iter().filter(|volume| volume.metadata.deletion_timestamp.is_none()) {
         let name = volume.metadata.name.as_deref().unwrap_or_default();
+        let live = pass.observed.claims.iter().find(|claim| claim.metadata.name == Some(project::claim(name)));
+        if is_to_be_erased(pass, volume) {
+            if is_in_use(pass, name) {
+                withdraw_erasure(pass, volume);
+            } else {
+                erase(pass, volume, live.map(AsRef::as_ref));
+            }
+            continue;
+        }
         if is_refused(pass, volume) {
             pass.again(REFUSED_SECONDS.into());
             continue;
         }
-        let live = pass.observed.claims.iter().find(|claim| claim.metadata.name == Some(project::claim(name)));
+        if let Some(leftover) = live.filter(|claim| claims::is_leftover(claim, &volume.metadata)) {
+            // This deletion fails if the claim has been bound since it was read.
+            if leftover.metadata.deletion_timestamp.is_none() {
+                pass.write(Write::delete(leftover.as_ref()));
+            }
+            continue;
+        }
         if super::lost_volumes::keep(pass, volume, live.map(AsRef::as_ref)) {
             continue;
         }

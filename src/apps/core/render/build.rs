@@ -1,6 +1,6 @@
 //! The Job of a build. It drives the farm, and runs no code of the project.
 
-use bko_base::json;
+use bko_base::{json, printable};
 use bko_workload::job::Limits;
 use bko_workload::parts;
 use k8s_openapi::api::batch::v1::Job;
@@ -44,7 +44,15 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
     if let Some(blob) = &mut source.blob {
         blob.url.get_or_insert_with(|| format!("{STORE}{}", project::source_path(id, &blob.sha256)));
     }
+    let cause = if build.spec.basis == job::RESTORED { "a restore" } else { "a new commit" };
     Order {
+        app: build.spec.app.clone(),
+        number: build.spec.number,
+        started_by: if build.spec.automatic {
+            Some(cause.into())
+        } else {
+            build.actor().map(|actor| printable::line(actor, 200))
+        },
         source,
         revision: build.spec.revision.clone(),
         settings: build.spec.settings.clone(),

@@ -1,6 +1,6 @@
 //! The volumes that an App asks for.
 
-use bko_base::{dns, printable};
+use bko_base::dns;
 
 use super::{Problem, invalid, short_label};
 use crate::api::AppSpec;
@@ -8,18 +8,23 @@ use crate::quantity;
 
 /// The volumes that an app may declare.
 pub const MOST_VOLUMES: usize = 32;
-/// 1Mi in thousandths of a byte.
-const SMALLEST: i128 = 1000 << 20;
+
+/// Checks the name of a volume.
+///
+/// # Errors
+/// What is expected.
+pub fn volume_name(name: &str) -> Result<(), String> {
+    short_label(name, 59, "a volume")
+}
 
 pub(crate) fn check(spec: &AppSpec) -> Result<(), Problem> {
     if spec.volumes.len() > MOST_VOLUMES {
         return invalid(format!("volumes: expected at most {MOST_VOLUMES}"));
     }
     for (name, volume) in &spec.volumes {
-        short_label(name, 59, "a volume").or_else(|fault| invalid(format!("volumes: {fault}")))?;
-        if volume.size.len() > 32 || quantity::millis(&volume.size).is_none_or(|size| size < SMALLEST) {
-            let found = printable::line(&volume.size, 32);
-            return invalid(format!("volumes.{name}.size: expected at least 1Mi, such as 5Gi, found \"{found}\""));
+        volume_name(name).or_else(|fault| invalid(format!("volumes: {fault}")))?;
+        if let Err(fault) = quantity::bytes(&volume.size, quantity::MI) {
+            return invalid(format!("volumes.{name}.size: {fault}"));
         }
         if volume.storage_class.as_ref().is_some_and(|class| !dns::is_name(class)) {
             return invalid(format!("volumes.{name}.storageClass: expected the name of a storage class"));
@@ -38,7 +43,7 @@ mod tests {
     fn a_volume_that_import_or_a_person_asks_for_is_checked() {
         for (volumes, want) in [
             (json!({"Data": {"size": "1Gi"}}), "volumes: \"Data\" is not a valid name"),
-            (json!({"data": {"size": "5"}}), "volumes.data.size: expected at least 1Mi"),
+            (json!({"data": {"size": "5"}}), "volumes.data.size: expected a number with the unit"),
             (json!({"data": {"size": "1Gi", "storageClass": "a/b"}}), "volumes.data.storageClass"),
         ] {
             let said = check(&bko_base::json::from_value(&json!({"volumes": volumes})).unwrap()).unwrap_err().message;

@@ -4,6 +4,7 @@ use bko_api::need::{DEVELOPER, VIEWER};
 use bko_api::{Call, Endpoint, Operation, Reason, Right};
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::deletion::Deletion;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,13 +20,34 @@ use crate::deploy::api::changes::submit;
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::ops::{Outcome, because, usage};
 
-/// How much of an add-on goes.
+/// How much of an add-on or a volume is deleted.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct ResourceDeletion {
-    /// Whether its data does. That needs the right to manage the project.
+    /// Whether its data is deleted too. That needs the right to manage the project.
     #[serde(default)]
     pub delete_data: bool,
+}
+
+impl ResourceDeletion {
+    /// Refuses a caller who asks to delete data, and may not.
+    pub(super) fn authorise(&self, call: &Call) -> Outcome {
+        if self.delete_data && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
+            let failure = because(Reason::Forbidden, "only an admin of the project may delete data");
+            return Err(failure.hint("ask an admin of the project, or delete it and keep its data"));
+        }
+        Ok(())
+    }
+}
+
+/// An add-on that is being deleted.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct DeletedResource {
+    /// Whether the deletion of its data was requested.
+    pub delete_data: bool,
+    #[serde(flatten)]
+    pub deletion: Deletion,
 }
 
 /// A backup that has been asked for.
@@ -75,7 +97,7 @@ pub(crate) const UPDATE_RESOURCE: Operation<(), ResourceSettings, Resource> =
     Operation::patch("/api/projects/{project}/resources/{kind}/{name}", "updateResource", DEVELOPER)
         .summary("Changes an add-on's settings.")
         .audited_as("Change an add-on");
-pub(crate) const DELETE_RESOURCE: Operation<ResourceDeletion, (), ResourceDeletion> =
+pub(crate) const DELETE_RESOURCE: Operation<ResourceDeletion, (), DeletedResource> =
     Operation::delete("/api/projects/{project}/resources/{kind}/{name}", "deleteResource", DEVELOPER)
         .summary("Deletes an add-on that is not attached.")
         .audited_as("Delete an add-on");
@@ -154,13 +176,11 @@ async fn update(call: Call, body: ResourceSettings) -> Outcome<Resource> {
     spec::update(&open(&call, drop).await?, kind, name, body).await
 }
 
-async fn delete(call: Call, asked: ResourceDeletion) -> Outcome<ResourceDeletion> {
+async fn delete(call: Call, asked: ResourceDeletion) -> Outcome<DeletedResource> {
     let (kind, name) = named(&call)?;
-    if asked.delete_data && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
-        let failure = because(Reason::Forbidden, "only an admin of the project may delete data");
-        return Err(failure.hint("ask an admin of the project, or delete the add-on and keep its data"));
-    }
-    deletion::delete(&open(&call, drop).await?, kind, name, asked.delete_data).await.map(|()| asked)
+    asked.authorise(&call)?;
+    let deletion = deletion::delete(&open(&call, drop).await?, kind, name, asked.delete_data).await?;
+    Ok(DeletedResource { delete_data: asked.delete_data, deletion })
 }
 
 async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {

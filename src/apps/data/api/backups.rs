@@ -63,7 +63,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
 }
 
 /// The kind and the name of the volume or add-on in the request's path.
-fn data_in_path(call: &Call) -> Outcome<(DataKind, &str)> {
+pub(super) fn data_in_path(call: &Call) -> Outcome<(DataKind, &str)> {
     let unknown =
         || because(Reason::NotFound, format!("kind: expected one of {}", DataKind::ALL.map(DataKind::name).join(", ")));
     Ok((DataKind::named(call.parameter("kind")).ok_or_else(unknown)?, call.parameter("name")))

@@ -1,17 +1,21 @@
-//! The endpoints for volumes. None of them creates a release.
+//! The endpoints for volumes. Only a switch creates a release.
 
 use bko_api::need::{DEVELOPER, VIEWER};
 use bko_api::{Call, Endpoint, Operation};
 use bko_apps_core::api::{AccessMode, Volume, VolumeSpec};
+use bko_apps_core::deletion::Deletion;
 use bko_base::dns;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::addons::ResourceDeletion;
 use crate::api::console::open;
 use crate::api::routes::Events;
 use crate::api::{Reported, Versioned, Wait};
 use crate::data::ops::backups::BackupSettings;
 use crate::data::ops::volumes;
+use crate::deploy::api::bodies::check_text;
+use crate::deploy::ops::order::Submitted;
 use crate::ops::{Outcome, usage, version};
 
 /// A volume to make.
@@ -40,12 +44,24 @@ pub(crate) struct VolumeSize {
     pub size: String,
 }
 
+/// The mounted volume whose place a volume takes.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct VolumeSwitch {
+    /// Its name. It keeps its files. Default: the volume that this one was restored from.
+    pub replace: Option<String>,
+    /// A note for the release.
+    pub note: Option<String>,
+}
+
 /// A volume that was deleted.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct DeletedVolume {
     /// Whether its claim stays, with the data.
     pub claim_kept: bool,
+    #[serde(flatten)]
+    pub deletion: Deletion,
 }
 
 pub(crate) const LIST_VOLUMES: Operation<(), (), Vec<Versioned<Volume>>> =
@@ -59,9 +75,14 @@ pub(crate) const RESIZE_VOLUME: Operation<Wait, VolumeSize, Versioned<Volume>> =
         .summary("Enlarges a volume.")
         .audited_as("Resize a volume")
         .versioned();
-pub(crate) const DELETE_VOLUME: Operation<(), (), DeletedVolume> =
+pub(crate) const SWITCH_VOLUME: Operation<(), VolumeSwitch, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/volumes/{volume}/switch", "switchVolume", DEVELOPER)
+        .summary("Mounts a volume wherever another one is mounted, in one release.")
+        .audited_as("Switch to another volume")
+        .versioned();
+pub(crate) const DELETE_VOLUME: Operation<ResourceDeletion, (), DeletedVolume> =
     Operation::delete("/api/projects/{project}/volumes/{volume}", "deleteVolume", DEVELOPER)
-        .summary("Deletes a volume that is not mounted.")
+        .summary("Deletes a volume that is not mounted, or the data that a deleted volume has left.")
         .audited_as("Delete a volume")
         .versioned();
 
@@ -70,6 +91,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         LIST_VOLUMES.serve(volumes),
         CREATE_VOLUME.serve(create_volume),
         RESIZE_VOLUME.serve(resize_volume),
+        SWITCH_VOLUME.serve(switch_volume),
         DELETE_VOLUME.serve(delete_volume),
     ]
 }
@@ -97,8 +119,18 @@ async fn resize_volume(call: Call, Wait { wait }: Wait, body: VolumeSize) -> Out
     volumes::resize(&open(&call, drop).await?, call.parameter("volume"), &body.size, wait).await.map(shown)
 }
 
-async fn delete_volume(call: Call) -> Outcome<DeletedVolume> {
-    Ok(DeletedVolume { claim_kept: volumes::delete(&open(&call, drop).await?, call.parameter("volume")).await? })
+async fn switch_volume(call: Call, body: VolumeSwitch) -> Outcome<Reported<Submitted>> {
+    check_text("note", body.note.as_ref())?;
+    let events = Events::default();
+    let ctx = open(&call, events.sink()).await?;
+    Ok(events.with(volumes::switch::submit(&ctx, call.parameter("volume"), body.replace, body.note).await?))
+}
+
+async fn delete_volume(call: Call, asked: ResourceDeletion) -> Outcome<DeletedVolume> {
+    asked.authorise(&call)?;
+    let ctx = open(&call, drop).await?;
+    let deletion = volumes::deletion::delete(&ctx, call.parameter("volume"), asked.delete_data).await?;
+    Ok(DeletedVolume { claim_kept: !deletion.deletes_data, deletion })
 }
 
 fn shown(mut volume: Volume) -> Versioned<Volume> {

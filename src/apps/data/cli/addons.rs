@@ -23,6 +23,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::backups::AcceptArgs;
+use super::deletion;
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::addons::{DELETE_RESOURCE, ResourceDeletion, UPDATE_RESOURCE};
@@ -121,18 +122,17 @@ impl SharedVerb {
                 let app = cli.open().await?;
                 let addon = app.addon(kind, &name).await?;
                 if delete_data && !addon.attached {
-                    let lost = format!("{kind} {name} with its data");
-                    terminal::confirm("deleting data", &lost, &name, confirm.as_deref())?;
+                    deletion::confirm(cli, &app, (kind.into(), &name), confirm.as_deref()).await?;
                 }
-                app.call(DELETE_RESOURCE, &[kind.name(), &name])
-                    .query(&ResourceDeletion { delete_data })
-                    .send()
-                    .await?;
+                let call = app.call(DELETE_RESOURCE, &[kind.name(), &name]).query(&ResourceDeletion { delete_data });
+                let done = call.send().await?.deletion;
                 if !wait.no_wait {
                     app.until_gone(kind, &name, wait.timeout).await?;
                 }
-                let json = json!({"kind": kind, "name": name, "dataDeleted": delete_data});
-                cli.show(&json, &shown::deleted(&addon, delete_data, !wait.no_wait))
+                let json = json!({
+                    "kind": kind, "name": name, "dataDeleted": done.deletes_data, "consequences": done.consequences,
+                });
+                cli.show(&json, &deletion::report(&app, (kind.into(), &name), &done, !wait.no_wait).await)
             }
         }
     }

@@ -5,8 +5,11 @@ use bko_apps_core::data_kind::DataKind;
 use clap::{Arg, Args};
 
 use super::addons::{WaitArgs, switch};
+use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::backups::RESTORE_DATA;
+use crate::data::api::predictions::CHECK_RESTORE;
+use crate::data::ops::backups::restore::target::RestoreQuery;
 use crate::data::ops::backups::restore::{DataRestore, DatabaseRestore};
 use crate::ops::Outcome;
 
@@ -77,6 +80,13 @@ pub(super) fn database_help(to: &'static str) -> impl FnMut(Arg) -> Arg {
     }
 }
 
+/// What the restore of `from` as `name` keeps and loses. If it would be refused, the restore itself says why.
+async fn predict(app: &Backend, kind: DataKind, from: &str, name: &str) -> Option<String> {
+    let query = RestoreQuery { name: Some(name.into()), backup: None };
+    let plan = app.call(CHECK_RESTORE, &[kind.name(), from]).query(&query).send().await.ok()?;
+    Some(plan.consequences.to_string().trim_start().into())
+}
+
 impl DatabaseArgs {
     /// Restores the backup, and with `--switch` moves the app to the new database.
     pub(super) async fn run(self, cli: &Cli, kind: AddonKind, extensions: Vec<String>, then: SwitchArgs) -> Outcome {
@@ -87,7 +97,10 @@ impl DatabaseArgs {
         if then.switch && restore.name != name {
             switch::restore(cli, app, (kind, &name), restore, then.allow_earlier, then.wait.timeout).await
         } else {
-            then.wait.show_ready(cli, app, app.restore_database(kind, &name, restore).await?).await
+            let consequences = predict(app, kind.into(), &name, &restore.name).await;
+            let made = app.restore_database(kind, &name, restore).await?;
+            consequences.iter().for_each(|text| cli.say(text));
+            then.wait.show_ready(cli, app, made).await
         }
     }
 }
@@ -103,13 +116,15 @@ impl RestoreArgs {
     ) -> Outcome {
         let (Self { source: SourceArgs { name, new, to, backup }, storage, wait }, app) = (self, cli.open().await?);
         let restore = DataRestore { name: new.clone(), to, backup, storage, engine, version };
+        let consequences = predict(&app, kind, &name, &new).await;
         let made = app.call(RESTORE_DATA, &[kind.name(), &name]).json(&restore).send().await?;
+        consequences.iter().for_each(|text| cli.say(text));
         if wait.no_wait {
             return cli.print(&made, "Requested. `bko-install app backups` shows when it is restored.");
         }
         let data = app.until_restored(kind, &new, wait.timeout).await?;
         let switch = match kind.addon() {
-            None => format!("mount {new} in place of {name} in shpyrd.yaml, and deploy"),
+            None => format!("run `bko-install app volumes switch {new}`"),
             Some(_) => format!("run `bko-install app attach {new} --replace {name}`"),
         };
         let origin = data.restored.as_deref().unwrap_or_default();

@@ -10,21 +10,29 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::backups::{AcceptArgs, BackupFlags, BackupVerb, FetchArgs};
+use super::deletion;
 use super::restore::RestoreArgs;
 use crate::api::{Backend, Wait};
 use crate::cli::session::{Cli, age, cell};
+use crate::data::api::addons::ResourceDeletion;
 use crate::data::api::backups::CHANGE_DATA_BACKUPS;
 use crate::data::api::volumes::{CREATE_VOLUME, DELETE_VOLUME, LIST_VOLUMES, NewVolume, RESIZE_VOLUME, VolumeSize};
+use crate::data::api::volumes::{SWITCH_VOLUME, VolumeSwitch};
 use crate::data::ops::backups::BackupSettings;
+use crate::deploy::cli::follow::ChangeArgs;
 use crate::monitoring::api::LIST_VOLUME_USE;
 use crate::monitoring::ops::metrics::VolumeUse;
-use crate::ops::{Outcome, ready, usage};
+use crate::ops::{Outcome, instant, ready, usage};
 use crate::processes::cli::shell::{self, VolumeShellArgs};
 
 #[derive(Subcommand)]
 pub(crate) enum VolumeVerb {
-    /// List volumes
-    List,
+    /// List volumes, and deleted volumes whose claim is kept
+    List {
+        /// List only deleted volumes whose claim is kept, which --json otherwise omits
+        #[arg(long)]
+        kept: bool,
+    },
     /// Create a volume, which processes mount with `volumes` in shpyrd.yaml
     Create {
         /// The volume's name
@@ -67,14 +75,30 @@ pub(crate) enum VolumeVerb {
     Snapshots(BackupVerb),
     /// Create a new volume from a backup
     Restore(RestoreArgs),
+    /// Mount a volume in place of another, in one release. The other volume keeps its files
+    Switch {
+        /// The volume to mount, such as a restored one
+        name: String,
+        /// The mounted volume that it replaces [default: the volume that it was restored from]
+        #[arg(long, value_name = "OLD")]
+        replace: Option<String>,
+        #[command(flatten)]
+        change: ChangeArgs,
+    },
     /// Download one file from a backup
     Fetch(FetchArgs),
     /// Use a volume without its data after its disk was lost or its restore failed, so that the app can start
     AcceptEmpty(AcceptArgs),
-    /// Delete a volume that is not mounted. Its PersistentVolumeClaim, with the data, is kept
+    /// Delete a volume that is not mounted. Its data is kept, unless you pass --delete-data
     Delete {
         /// The volume's name
         name: String,
+        /// Delete the volume's data too, or the data that a deleted volume has left
+        #[arg(long)]
+        delete_data: bool,
+        /// Confirm the deletion of data by repeating the volume's name, instead of at a prompt
+        #[arg(long, value_name = "NAME")]
+        confirm: Option<String>,
     },
 }
 
@@ -83,11 +107,24 @@ pub(crate) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
         |volume: Volume, measured: &[VolumeUse]| cli.show(&describe(&volume, measured), &rows(&[volume], measured));
     let outcome = match verb {
         VolumeVerb::Shell(args) => return shell::in_volume(cli, args).await,
-        VolumeVerb::List => {
+        VolumeVerb::List { kept: true } => {
+            let kept = deletion::kept_volumes(&cli.open().await?).await?;
+            let text = if kept.is_empty() {
+                "No deleted volume has left a claim.".into()
+            } else {
+                deletion::kept_table(&kept)
+            };
+            cli.print(&kept, &text)
+        }
+        VolumeVerb::List { kept: false } => {
             let app = cli.open().await?;
             let all = Vec::from_iter(app.call(LIST_VOLUMES, &[]).send().await?.into_iter().map(|volume| volume.value));
             let measured = measure(cli, &app, &all).await?;
-            cli.show(&all.iter().map(|volume| describe(volume, &measured)).collect(), &rows(&all, &measured))
+            let (kept, mut text) = (deletion::kept_volumes(&app).await.unwrap_or_default(), rows(&all, &measured));
+            if !kept.is_empty() {
+                text += &format!("\n\n{}", deletion::kept_table(&kept));
+            }
+            cli.show(&all.iter().map(|volume| describe(volume, &measured)).collect(), &text)
         }
         VolumeVerb::Create { name, size, storage_class, shared, backups, no_wait } => {
             let body = NewVolume { name, size, storage_class, shared, backups: backups.settings() };
@@ -112,18 +149,29 @@ pub(crate) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome<u8> {
         }
         VolumeVerb::Snapshots(verb) => verb.run(cli, DataKind::Volume).await,
         VolumeVerb::Restore(args) => args.run(cli, DataKind::Volume, None, None).await,
+        VolumeVerb::Switch { name, replace, change } => {
+            let app = &cli.open().await?;
+            let call = app.call(SWITCH_VOLUME, &[&name]).json(&VolumeSwitch { replace, note: change.note() });
+            change.carry_out(cli, app, Box::pin(app.reported(call)), instant(), None).await
+        }
         VolumeVerb::Fetch(args) => args.run(cli, DataKind::Volume).await,
         VolumeVerb::AcceptEmpty(args) => args.run(cli, DataKind::Volume).await,
-        VolumeVerb::Delete { name } => {
-            let app = cli.open().await?;
-            let (claim, kept) = (project::claim(&name), app.call(DELETE_VOLUME, &[&name]).send().await?.claim_kept);
-            let mut text = format!("Deleted volume {name}.");
-            if kept {
-                let delete = format!("kubectl -n {} delete pvc {claim}", app.namespace());
-                text +=
-                    &format!(" Its PersistentVolumeClaim {claim} is kept, with the data; delete that with `{delete}`.");
+        VolumeVerb::Delete { name, delete_data, confirm } => {
+            let (app, volume) = (cli.open().await?, (DataKind::Volume, name.as_str()));
+            if delete_data {
+                deletion::confirm(cli, &app, volume, confirm.as_deref()).await?;
             }
-            cli.show(&json!({"name": name, "claim": claim, "claimKept": kept}), &text)
+            let done = app.call(DELETE_VOLUME, &[&name]).query(&ResourceDeletion { delete_data }).send().await?;
+            let mut text = deletion::report(&app, volume, &done.deletion, true).await;
+            if done.claim_kept {
+                text +=
+                    &format!("\nTo delete its data later, run `bko-install app volumes delete {name} --delete-data`.");
+            }
+            let json = json!({
+                "name": name, "claim": project::claim(&name), "claimKept": done.claim_kept,
+                "consequences": done.deletion.consequences,
+            });
+            cli.show(&json, &text)
         }
     };
     outcome.map(|()| 0)

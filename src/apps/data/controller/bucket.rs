@@ -7,7 +7,8 @@ mod store;
 
 use std::time::Duration;
 
-use bko_apps_core::api::{AddonStatus, BucketStatus, DeletionPolicy, ObjectBucket};
+use bko_apps_core::api::{AddonStatus, BucketStatus, ObjectBucket};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_loss::{self, Cause, DATA_LOST, REPLACING_DISK};
 use bko_apps_data_core::bucket::{self, Key, LOOK_EVERY, browsers};
@@ -120,7 +121,7 @@ async fn has_key(pass: &Pass<'_>, store: &Store) -> Result<bool, State> {
 
 /// Returns what holds it, if anything does.
 async fn leave(pass: &mut Pass<'_>, deleted: &ObjectBucket) -> Option<State> {
-    let deletes_data = pass.deletes_data(deleted.spec.deletion_policy == DeletionPolicy::Delete);
+    let deletes_data = pass.deletion(&BackupSource::from(deleted)).deletes_data;
     let secret = bucket::secret_name(deleted);
     let is_done = match store(pass) {
         Ok(store) if deletes_data => store.remove().await,

@@ -170,7 +170,7 @@ async fn describe(folder: &Folder, backup: &Backup, secret: &str) -> Result<Opti
         ended_at: ended.map(Time),
         bytes: bytes.and_then(|bytes| bytes.try_into().ok()),
         message: Some(message),
-        request: None,
+        ..DatabaseBackup::default()
     }))
 }
 

@@ -1,5 +1,6 @@
 //! Makes the writes of a plan, and judges those that fail. IO: the API server.
 
+use bko_apps_core::quota_refusal;
 use bko_apps_data_core::pass::State;
 use bko_base::json::merge;
 use bko_base::write::Write;
@@ -84,9 +85,9 @@ fn judge(write: &Write, error: &Error) -> Stop {
         Failure::Broken(_) | Failure::Unanswered => return Stop::Failed(write.failure(error)),
         Failure::Invalid(why) | Failure::Denied(why) => why,
     };
-    Stop::Refused(match why.split_once(" is forbidden: exceeded quota: ") {
-        Some((_, amounts)) => {
-            let why = format!("exceeded quota {amounts}; request less, or ask for a higher project quota");
+    Stop::Refused(match quota_refusal::describe(why) {
+        Some(excess) => {
+            let why = format!("{excess}; request less, or ask for a higher project quota");
             State::failed("QuotaExceeded", write.failure(why))
         }
         None => State::failed("WriteRefused", write.failure(why)),

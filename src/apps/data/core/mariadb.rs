@@ -173,7 +173,7 @@ fn leave(mut pass: Pass<'_>, mariadb: &MariaDb) -> Plan {
         choose_version(&pass, spec, None).is_ok_and(|version| resolve(spec, &version, pass.config).is_ok());
     let was_served =
         mariadb.status.as_ref().is_some_and(|status| status.version.is_some()) || (pass.has_finalizer() && is_accepted);
-    let deletes_data = was_served && pass.deletes_data(spec.deletion_policy.as_deref() == Some("Delete"));
+    let deletes_data = was_served && pass.deletion(&BackupSource::from(mariadb)).deletes_data;
     let name = pass.name;
     server::remove(&mut pass, &KIND.server(name), deletes_data);
     if deletes_data || kept_claim(&pass).is_none() {

@@ -10,8 +10,10 @@ mod objects;
 use std::time::Duration;
 
 use bko_apps_core::api::{AddonStatus, READY, annotation};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
+use bko_apps_core::deletion::{self, Circumstances, Decision};
 use bko_apps_core::project::namespace;
 use bko_base::write::Write;
 use bko_base::{condition, printable};
@@ -146,9 +148,15 @@ impl<'a> Pass<'a> {
         self.metadata.finalizers.iter().flatten().any(|one| one == FINALIZER)
     }
 
-    /// Whether the data is deleted with the add-on: by its deletion policy, by an annotation, or in a preview.
-    pub fn deletes_data(&self, by_policy: bool) -> bool {
-        by_policy || self.project.is_preview || self.annotation(annotation::DELETE_DATA) == Some("true")
+    /// What the deletion of the add-on does to its data.
+    pub fn deletion(&self, source: &BackupSource) -> Decision {
+        let circumstances = Circumstances {
+            is_data_requested: self.annotation(annotation::DELETE_DATA) == Some("true"),
+            is_preview: self.project.is_preview,
+            can_back_up: !self.config.backup.url.is_empty() && self.project.has_ready_pod(),
+            is_drill: self.config.drill,
+        };
+        deletion::decide(source, circumstances)
     }
 
     /// The state of a deleted add-on that must go on serving its app.

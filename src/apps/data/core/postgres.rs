@@ -127,8 +127,7 @@ fn was_served(pass: &Pass<'_>, database: &Postgres) -> bool {
 /// it.
 fn leave(mut pass: Pass<'_>, database: &Postgres) -> Plan {
     let name = pass.name;
-    let is_asked = pass.deletes_data(database.spec.deletion_policy.as_deref() == Some("Delete"));
-    let deletes_data = is_asked && was_served(&pass, database);
+    let deletes_data = pass.deletion(&BackupSource::from(database)).deletes_data && was_served(&pass, database);
     // A Cluster that stays needs its Service and its policy.
     if deletes_data || !matches!(spec::kept(&pass), Some((Provider::Cnpg, _))) {
         server::remove(&mut pass, &names::postgres_service(name), deletes_data);

@@ -2,7 +2,8 @@
 //!
 //! In: a `Redis` object and its observed project. Out: the writes for its Secret, server and status. IO: none.
 
-use bko_apps_core::api::{AddonStatus, DeletionPolicy, Redis, RedisSpec, annotation};
+use bko_apps_core::api::{AddonStatus, Redis, RedisSpec, annotation};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_apps_core::quantity::show;
@@ -86,8 +87,7 @@ pub fn plan(store: &Redis, project: &Project, config: &Config, now: Timestamp) -
     let mut pass = Pass::new(AddonKind::Redis, &store.metadata, project, config, now);
     let (name, bound) = (pass.name, pass.bound());
     if pass.is_deleted() && bound.is_none() {
-        let deletes_data =
-            store.spec.persistent && pass.deletes_data(store.spec.deletion_policy == DeletionPolicy::Delete);
+        let deletes_data = pass.deletion(&BackupSource::from(store)).deletes_data;
         server::remove(&mut pass, &AddonKind::Redis.server(name), deletes_data);
         if deletes_data || project.object("PersistentVolumeClaim", &AddonKind::Redis.claim(name)).is_none() {
             pass.delete("Secret", &names::redis_secret(name));

@@ -4,15 +4,13 @@
 
 use bko_apps_core::api::Resources;
 use bko_apps_core::config::{Config, Images};
-use bko_apps_core::quantity::{Amounts, millis, show};
+pub(crate) use bko_apps_core::quantity::MI;
+use bko_apps_core::quantity::{Amounts, bytes, millis, show};
 pub(crate) use bko_apps_core::render::requirements;
 use bko_base::json;
 use k8s_openapi::api::core::v1::Container;
 
 use crate::pass::State;
-
-/// A mebibyte in thousandths of a byte, which is the unit of all amounts here.
-pub(crate) const MI: i128 = 1000 << 20;
 
 /// The image, the resources and the disk that a spec asks for.
 pub(crate) struct Wanted {
@@ -43,9 +41,7 @@ pub(crate) fn image(images: &Images, version: &str) -> Result<String, State> {
 
 /// Parses the size of a disk, which must be at least `least`.
 pub(crate) fn storage(text: &str, least: i128) -> Result<i128, State> {
-    let want =
-        || format!("storage: expected at least {}, with a unit as in 5Gi, found {text:?}", show("storage", least));
-    millis(text).filter(|size| *size >= least && size % 1000 == 0).ok_or_else(|| invalid(want()))
+    bytes(text, least).map_err(|fault| invalid(format!("storage: {fault}")))
 }
 
 impl Wanted {

@@ -1,5 +1,6 @@
 //! Plans, carried out on a project in memory until nothing is left to write.
 
+mod deletions;
 mod fixtures;
 mod lost;
 mod mariadb;
@@ -396,7 +397,8 @@ fn a_wrong_spec_names_its_field_and_makes_nothing() {
         ("Postgres", json!({"version": "17.2"}), "version: expected a major version of 15, 16, 17, 18"),
         ("Postgres", json!({"instances": 2}), "instances: more than 1 needs CloudNativePG"),
         ("Postgres", json!({"provider": "cnpg"}), "CloudNativePG is not installed"),
-        ("Postgres", json!({"storage": "5"}), "storage: expected at least 512Mi"),
+        ("Postgres", json!({"storage": "5"}), "storage: expected a number with the unit"),
+        ("Postgres", json!({"storage": "5Mi"}), "storage: expected at least 512Mi"),
         ("Postgres", json!({"size": "tiny"}), "size: expected a size with at least 128Mi"),
         ("Postgres", json!({"provider": "external"}), "urlFrom: specify the Secret"),
         ("Redis", json!({"version": "8.1"}), "found \"8.1\": write 8, since the installation's image decides"),

@@ -168,7 +168,7 @@ pub async fn list(ctx: &Context) -> Outcome<Vec<Resource>> {
 pub async fn get(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Resource> {
     let object = existing(ctx, kind.into(), name).await?;
     let addon = Resource::new(kind, &object, &bindings(ctx).await?);
-    Ok(if kind.is_database() { history::complete(ctx, addon).await } else { addon })
+    Ok(if kind.is_database() { history::complete(ctx, addon, &object).await } else { addon })
 }
 
 #[cfg(test)]

@@ -37,6 +37,11 @@ pub(crate) struct Data {
     pub(crate) message: String,
     /// What it was filled from, once it is.
     pub(crate) restored: Option<String>,
+    /// The name of the data whose backup it is a copy of.
+    pub(crate) restored_from: Option<String>,
+    /// Whether the app's settings mount or attach it.
+    #[serde(default)]
+    pub(crate) in_use: bool,
     /// When it is backed up, in a sentence.
     pub(crate) schedule: Option<String>,
     /// What its spec says of backups.
@@ -74,8 +79,7 @@ impl BackupSettings {
     /// The settings as a merge patch of `spec.backups`.
     pub(crate) fn patch(&self) -> Value {
         let mut fields = json::to_value(self);
-        let all = fields.as_object_mut().into_iter().flat_map(|fields| fields.values_mut());
-        all.filter(|value| value.as_str() == Some("")).for_each(|value| *value = Value::Null);
+        super::addons::spec::clear_empty_texts(&mut fields);
         fields
     }
 }
@@ -119,6 +123,8 @@ pub(crate) async fn get(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Da
     let history = History::last(ctx, kind).await;
     Ok(Data {
         piece,
+        restored_from: source.recovery.as_ref().map(|recovery| recovery.from.clone()).filter(|from| from != name),
+        in_use: app.as_ref().is_some_and(|app| is_used_by(app, kind, name)),
         message: ready(&source.conditions).1.into(),
         restored: condition::find_true(&source.conditions, RESTORED).map(|restored| restored.message.clone()),
         schedule: condition::find(&source.conditions, BACKUPS).map(|backups| backups.message.clone()),
@@ -127,6 +133,13 @@ pub(crate) async fn get(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Da
         backups: history.backups(name, Some(&object)),
         warning: history.warning(),
     })
+}
+
+fn is_used_by(app: &App, kind: DataKind, name: &str) -> bool {
+    match kind.addon() {
+        Some(kind) => app.spec.bindings.iter().any(|binding| binding.is_to(kind, name)),
+        None => bko_apps_core::volume_moves::is_mounted(&app.spec, name),
+    }
 }
 
 /// Requests a backup. Returns the value that the backup's `request` field will have.

@@ -25,13 +25,8 @@ impl Change {
                 app.spec.bindings.push(new.clone());
             }
             app.annotations_mut().insert(annotation::SUBJECT.into(), format!("Attach {new}"));
-            bindings::check(&app.spec.bindings).map_err(|why| {
-                let is_rival = |old: &&Binding| old.name != new.name && old.variables() == variables;
-                let rival = app.spec.bindings.iter().find(is_rival);
-                let hint =
-                    rival.map(|old| format!("to switch the app over in one release, pass --replace {}", old.name));
-                Failure { hint, ..usage(why) }
-            })
+            let all = &app.spec.bindings;
+            bindings::check(all).map_err(|why| Failure { hint: conflict_hint(all, &new), ..usage(why) })
         }))
     }
 
@@ -42,7 +37,7 @@ impl Change {
             return Err(usage(format!("{kind} {name} cannot replace itself")));
         }
         let status = ctx.app().await?.status.unwrap_or_default();
-        let (live, latest) = tokio::try_join!(ctx.release(status.live_release), ctx.release(status.latest_release))?;
+        let (live, latest) = tokio::try_join!(ctx.release(status.live_release), ctx.release(status.base_release()))?;
         switches::refuse_failed_code(live.as_ref(), latest.as_ref())?;
         let (live, name) = (live.map(|live| live.spec.bindings).unwrap_or_default(), name.to_owned());
         let app_name = ctx.name.clone();
@@ -77,7 +72,33 @@ impl Change {
     }
 }
 
+/// The alternative to a prefix, if another add-on sets the variables of `new`. Only one of its kind can be replaced.
+fn conflict_hint(all: &[Binding], new: &Binding) -> Option<String> {
+    let is_other = |old: &&Binding| (&old.kind, &old.name) != (&new.kind, &new.name);
+    let old = all.iter().filter(is_other).find(|old| old.variables().first() == new.variables().first())?;
+    Some(if old.kind == new.kind {
+        format!("to switch the app over in one release, pass --replace {}", old.name)
+    } else {
+        format!("to use {new} instead, detach {old} first")
+    })
+}
+
 fn not_attached(app: &str, kind: AddonKind, name: &str) -> Failure {
     let name = bko_base::printable::line(name, 64);
     because(Reason::NotFound, format!("no {kind} \"{name}\" is attached to {app}")).hint("see `bko-install app info`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replacement_is_advised_only_within_one_kind() {
+        let binding =
+            |kind: &str, name: &str| Binding { kind: kind.into(), name: name.into(), prefix: None, version: None };
+        let hint = |kind, name| conflict_hint(&[binding("Postgres", "db"), binding(kind, name)], &binding(kind, name));
+        assert!(hint("Postgres", "copy").unwrap().ends_with("--replace db"));
+        assert_eq!(hint("MariaDB", "db").unwrap(), "to use MariaDB db instead, detach Postgres db first");
+        assert_eq!(hint("Redis", "cache"), None);
+    }
 }

@@ -2,7 +2,9 @@
 //!
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
-use bko_apps_core::api::{Release, RestorePoint};
+use bko_apps_core::api::{App, Release, RestorePoint};
+use bko_apps_core::data_kind::DataKind;
+use bko_apps_core::prediction::DataReturn;
 use bko_apps_core::rollback::{ConfigChoice, Options, previous};
 use bko_apps_core::update_point::{SavedData, UpdatePoint};
 
@@ -16,6 +18,47 @@ use crate::ops::event::Event;
 use crate::ops::version;
 use crate::projects::ops::inspect::no_release;
 
+/// Where a rollback of code and data leads. Its review and the rollback itself both start from this.
+pub(crate) struct Destination<'a> {
+    /// The release whose code returns.
+    pub(crate) release: u32,
+    /// Whether processes that write to a volume return to their older images too.
+    pub(crate) images: bool,
+    pub(crate) data: DataReturn,
+    saved: Saved<'a>,
+}
+
+enum Saved<'a> {
+    ByUpdate(Box<UpdatePoint>),
+    ByRelease(&'a [RestorePoint]),
+}
+
+impl<'a> Destination<'a> {
+    /// The state just before the release `number`. Fails if the app cannot return to it.
+    pub(crate) fn before(app: &App, releases: &'a [Release], number: u32) -> Outcome<Self> {
+        let mut data = DataReturn { before: number, ..DataReturn::default() };
+        if let Some(point) = UpdatePoint::of(app).filter(|point| is_of_release(point, releases, number)) {
+            let release = point.before;
+            if releases.iter().any(|one| one.spec.number == release && one.is_trimmed()) {
+                let why = format!("the images of v{release} were deleted to free disk space, so nothing was restored");
+                return Err(refused(why));
+            }
+            for SavedData { kind, name, .. } in &point.backups {
+                let is_addon = DataKind::from_name(kind).is_some_and(|kind| kind.addon().is_some());
+                let names = if is_addon { &mut data.databases } else { &mut data.volumes };
+                names.push(name.clone());
+            }
+            return Ok(Self { release, images: true, data, saved: Saved::ByUpdate(Box::new(point)) });
+        }
+        let (release, points) = way(releases, number)?;
+        let databases = points.iter().filter(|point| point.time.is_some() && point.data_kind().addon().is_some());
+        data.databases.extend(databases.map(|point| point.database.clone()));
+        data.volumes.extend(points.iter().filter_map(saved_volume).map(|volume| volume.name));
+        // The older images get the files that they have written.
+        Ok(Self { release, images: !data.volumes.is_empty(), data, saved: Saved::ByRelease(points) })
+    }
+}
+
 /// Rolls back to the release that was live before this one, on copies of its data from before its command or its image.
 pub(crate) async fn roll_back(
     ctx: &Context,
@@ -28,16 +71,14 @@ pub(crate) async fn roll_back(
     let app = ctx.app().await?;
     version::check(ctx, &app)?;
     let releases = ctx.list::<Release>("").await?;
-    let find = |number: u32| releases.iter().find(|release| release.spec.number == number);
-    if let Some(point) = UpdatePoint::of(&app).filter(|point| is_of_release(point, &releases, number)) {
-        let options = rollback::options(ctx, &app, find(point.before), config).await?;
-        return Box::pin(undo_update(ctx, &point, &releases, options, note)).await;
-    }
-    let (live, points) = way(&releases, number)?;
-    let options = rollback::options(ctx, &app, find(live), config).await?;
+    let Destination { release: live, images, saved, .. } = Destination::before(&app, &releases, number)?;
+    let target = releases.iter().find(|release| release.spec.number == live);
+    let options = Options { images, ..rollback::options(ctx, &app, target, config).await? };
+    let points = match saved {
+        Saved::ByUpdate(point) => return Box::pin(undo_update(ctx, &point, &releases, options, note)).await,
+        Saved::ByRelease(points) => points,
+    };
     let volumes = Vec::from_iter(points.iter().filter_map(saved_volume));
-    // The older images get the files that they have written.
-    let options = Options { images: !volumes.is_empty(), ..options };
     let mut moves = Box::pin(copies::make(ctx, &volumes, number, &releases)).await?;
     for point in points {
         let (kind, old) = (point.data_kind(), &point.database);
@@ -79,16 +120,11 @@ async fn undo_update(
     note: Option<String>,
 ) -> Outcome<Submitted> {
     let (before, number) = (point.before, point.before + 1);
-    if all.iter().any(|release| release.spec.number == before && release.is_trimmed()) {
-        return Err(refused(format!(
-            "the images of v{before} were deleted to free disk space, so nothing was restored"
-        )));
-    }
     if point.backups.is_empty() {
         ctx.warn(format!("the update to v{number} has no backups, so only the images return"));
     }
     let moves = copies::make(ctx, &point.backups, number, all).await?;
-    let change = Change::rollback_with(&before.to_string(), &Options { images: true, ..options }, &moves);
+    let change = Change::rollback_with(&before.to_string(), &options, &moves);
     let request = change.submit(ctx, note.or_else(|| Some(format!("undoes the update to v{number}")))).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
 }

@@ -1,6 +1,6 @@
 //! What the verbs say and refuse about a switch to other data. Shell.
 
-use bko_apps_core::api::{App, Release, annotation};
+use bko_apps_core::api::{App, Release};
 use bko_apps_core::switches::{self, between};
 use bko_apps_core::volume_moves;
 use bko_base::error::{Code, Failure};
@@ -31,7 +31,7 @@ pub(crate) async fn require_consent_on(ctx: &Context, app: &App, deploy: &Deploy
 
 fn keep_restored_volumes(app: &App, deploy: &Deploy) -> Outcome {
     let Some(Settings { place, spec }) = &deploy.settings else { return Ok(()) };
-    volume_moves::check(&app.spec, place, spec, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
+    volume_moves::check(app, place, spec, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
 }
 
 /// What a new release switches. A rollback does so as a side effect, which its user may not expect.
@@ -44,7 +44,7 @@ pub(crate) fn events(live: Option<&Release>, new: &Release) -> Vec<Event> {
 
 /// Which processes a rollback has left on their present image.
 fn kept_images(new: &Release) -> Option<String> {
-    let names = new.metadata.annotations.as_ref()?.get(annotation::KEPT_IMAGES)?.replace(',', ", ");
+    let names = Some(new.kept_images().join(", ")).filter(|names| !names.is_empty())?;
     Some(format!(
         "the present image stays in {names}, because it may have changed the files of a volume: to return to the older \
          image anyway, run `bko-install app rollback {} --images`",
@@ -98,7 +98,8 @@ mod tests {
     fn a_rollback_names_the_processes_that_keep_their_image() {
         let (live, mut new) = (release(2, "a", "db", "Live"), release(3, "a", "db", "Pending"));
         new.spec.rollback_to = Some(1);
-        new.metadata.annotations = Some([(annotation::KEPT_IMAGES.to_owned(), "db,queue".to_owned())].into());
+        new.metadata.annotations =
+            Some([(bko_apps_core::api::annotation::KEPT_IMAGES.to_owned(), "db,queue".to_owned())].into());
         let said = events(Some(&live), &new);
         let is_complete = |text: &str| text.contains("in db, queue,") && text.ends_with("rollback 1 --images`");
         assert!(matches!(&said[..], [Event::Warning(text)] if is_complete(text)), "{said:?}");

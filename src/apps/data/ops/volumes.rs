@@ -1,20 +1,21 @@
 //! The volumes of an app. Shell.
 
+pub(crate) mod classes;
+pub(crate) mod deletion;
 pub(crate) mod shell;
+pub(crate) mod switch;
 
-use std::collections::BTreeSet;
-
-use bko_apps_core::api::{AppSpec, DeletionPolicy, Volume, VolumePhase, VolumeSpec, label};
+use bko_apps_core::api::{AppSpec, Mount, Volume, VolumePhase, VolumeSpec, label};
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{quantity, validate};
 use bko_base::dns;
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use super::{disk_limit, safety};
-use crate::ops::context::{Context, Outcome, Reason, ask, because, ready, refused, unless, until, usage};
+use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, ready, unless, until, usage};
 use crate::ops::update::retry_on_conflict;
 use crate::ops::version;
 
@@ -27,10 +28,14 @@ pub(crate) async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
 /// Makes a volume. With `wait`, it is returned once the controller has seen it.
 pub(crate) async fn create(ctx: &Context, name: &str, spec: VolumeSpec, wait: bool) -> Outcome<Volume> {
     let app = ctx.app().await?;
-    validate::name(name).map_err(usage)?;
+    validate::volume_name(name).map_err(usage)?;
+    classes::check(ctx, "storageClass", spec.storage_class.as_deref()).await?;
     let mut volume = Volume::new(name, spec);
     volume.labels_mut().insert(label::APP.into(), ctx.name.clone());
-    let volume = ask(format!("create volume {name}"), ctx.api().create(&PostParams::default(), &volume)).await?;
+    let (volumes, params) = (ctx.api::<Volume>(), PostParams::default());
+    let made = ask(format!("create volume {name}"), unless(409, volumes.create(&params, &volume))).await?;
+    let taken = || because(Reason::Refused, format!("volume {name} already exists")).hint("choose another name");
+    let volume = made.ok_or_else(taken)?;
     if !BackupSource::from(&volume).is_opted_out(Some(&app.spec)) {
         safety::warn_of_new(ctx, &app, DataKind::Volume, name).await;
     }
@@ -49,18 +54,27 @@ pub(crate) async fn warn_of_requests(ctx: &Context, spec: &AppSpec) {
     }
 }
 
+/// Refuses to mount a volume that does not exist, or at a path where the process has another one.
+pub(crate) async fn check_mount(ctx: &Context, process: &str, mount: &Mount, unmounted: Option<&str>) -> Outcome {
+    get(ctx, &mount.name).await?;
+    let mounts = ctx.app().await?.spec.processes.remove(process).unwrap_or_default().volumes;
+    let stays = |other: &&Mount| other.name != mount.name && Some(other.name.as_str()) != unmounted;
+    let Some(Mount { name, path, .. }) = mounts.iter().filter(stays).find(|other| other.path == mount.path) else {
+        return Ok(());
+    };
+    let hint =
+        format!("to replace it in one release, run `bko-install app volumes switch {} --replace {name}`", mount.name);
+    Err(usage(format!("{process} already mounts volume {name} at {path}")).hint(hint))
+}
+
 /// Refuses what is not the size of a disk.
 pub(crate) fn check_size(field: &str, text: &str) -> Outcome {
-    let is_size = text.len() <= 32 && quantity::millis(text).is_some_and(|size| size > 0);
-    if is_size { Ok(()) } else { Err(usage(format!("{field}: expected a size, such as 1Gi"))) }
+    quantity::bytes(text, quantity::MI).map(drop).map_err(|fault| usage(format!("{field}: {fault}")))
 }
 
 fn check_growth(name: &str, old: &str, new: &str) -> Outcome {
     if quantity::millis(new) >= quantity::millis(old) {
         Ok(())
-    } else if new.ends_with(|last: char| last.is_ascii_digit()) {
-        Err(usage(format!("size: {new} has no unit, so it means bytes"))
-            .hint(format!("add one, as in {new}Mi or {new}Gi")))
     } else {
         Err(usage(format!("volume {name} has the size {old}, and cannot shrink")))
     }
@@ -83,25 +97,15 @@ pub(crate) async fn resize(ctx: &Context, name: &str, size: &str, wait: bool) ->
     if wait { answered(ctx, volume).await } else { Ok(volume) }
 }
 
-/// Deletes a volume that nothing mounts. Returns whether its claim is kept.
-pub(crate) async fn delete(ctx: &Context, name: &str) -> Outcome<bool> {
-    let (app, volume) = (ctx.app().await?, get(ctx, name).await?);
-    let mut users = BTreeSet::from_iter(volume.status.unwrap_or_default().mounted_by);
-    let mounting = app.spec.processes.into_iter().filter(|(_, of)| of.volumes.iter().any(|mount| mount.name == name));
-    users.extend(mounting.map(|(process, _)| process));
-    if !users.is_empty() {
-        let failure = refused(format!("volume {name} is mounted by {}", Vec::from_iter(users).join(", ")));
-        return Err(failure.hint("unmount it in the dashboard, or remove it from shpyrd.yaml and deploy"));
-    }
-    version::delete::<Volume>(ctx, &format!("delete volume {name}"), name, DeleteParams::default()).await?;
-    Ok(volume.spec.deletion_policy == DeletionPolicy::Retain)
-}
-
 pub(crate) async fn get(ctx: &Context, name: &str) -> Outcome<Volume> {
     // Other text could lead to another path of the API server.
     let volume = if dns::is_name(name) { ctx.get(name).await? } else { None };
-    let none = || because(Reason::NotFound, format!("volume \"{name}\" does not exist"));
-    volume.ok_or_else(|| none().hint("see `bko-install app volumes list`"))
+    volume.ok_or_else(|| absent(name))
+}
+
+/// The failure for a volume that does not exist.
+pub(super) fn absent(name: &str) -> Failure {
+    because(Reason::NotFound, format!("volume \"{name}\" does not exist")).hint("see `bko-install app volumes list`")
 }
 
 /// Waits for the controller, not for the disk: many classes make one only for the first pod.
@@ -122,8 +126,11 @@ mod tests {
 
     #[test]
     fn a_missing_unit_is_not_reported_as_shrinking() {
-        let error = |new: &str| check_growth("data", "1Gi", new).err().map(|failure| failure.into_problem().error);
-        assert_eq!(error("200").unwrap(), "size: 200 has no unit, so it means bytes");
+        let error = |new: &str| {
+            let checked = check_size("size", new).and_then(|()| check_growth("data", "1Gi", new));
+            checked.err().map(|failure| failure.into_problem().error)
+        };
+        assert!(error("200").unwrap().starts_with("size: expected a number with the unit"));
         assert_eq!(error("200Mi").unwrap(), "volume data has the size 1Gi, and cannot shrink");
         assert_eq!(["1024Mi", "2147483648"].map(error), [None, None]);
     }

@@ -68,8 +68,13 @@ pub(crate) const REHEARSE: Operation<DeployQuery, Deployment, RehearsalRequest> 
         .versioned();
 pub(crate) const REDEPLOY: Operation<(), Redeploy, Reported<Submitted>> =
     Operation::post("/api/projects/{project}/redeploy", "redeploy", DEVELOPER)
-        .summary("Creates a new release with the same content.")
+        .summary("Creates a new release with the same content, or retries a change that has just failed.")
         .audited_as("Deploy again")
+        .versioned();
+pub(crate) const RETRY: Operation<(), Restart, Reported<Submitted>> =
+    Operation::post("/api/projects/{project}/retry", "retry", DEVELOPER)
+        .summary("Makes the last change again that failed, was refused or was cancelled.")
+        .audited_as("Retry a failed change")
         .versioned();
 pub(crate) const RESTART: Operation<(), Restart, Reported<Submitted>> =
     Operation::post("/api/projects/{project}/restart", "restart", DEVELOPER)
@@ -113,6 +118,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         DEPLOY.serve(deploy),
         REHEARSE.serve(rehearse),
         REDEPLOY.serve(redeploy),
+        RETRY.serve(retry),
         RESTART.serve(restart),
         ROLLBACK.serve(rollback),
         SCALE.serve(scale),
@@ -196,6 +202,10 @@ pub(crate) async fn permitted(call: &Call, query: DeployQuery, body: Deployment)
 
 async fn redeploy(call: Call, body: Redeploy) -> Answer {
     submit_with(&call, Order::Redeploy { rebuild: body.rebuild || body.no_cache }, body.note, body.no_cache).await
+}
+
+async fn retry(call: Call, body: Restart) -> Answer {
+    submit(&call, Order::Retry, body.note).await
 }
 
 async fn restart(call: Call, body: Restart) -> Answer {

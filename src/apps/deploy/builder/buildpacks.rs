@@ -76,7 +76,7 @@ pub(crate) async fn prepare(
         words
     };
     let ended = farm.build(&words(farm, &file, vec![option("--output=type=local,dest", &out)], &["platform"])).await?;
-    push::count(report, ended.progress.steps());
+    push::count(report, &ended.progress);
     ended.result().map_err(|failed| match chooser {
         _ if !is_undetected(&ended.progress) => explain(failed),
         Some(place) => {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::{BuildFailure, BuildPhase};
 use bko_apps_core::job::Order;
+use bko_base::buildkit::{DEPLOY_APP, DEPLOY_BY, DEPLOY_NUMBER};
 use bko_runtime::os::{self, Stop, Stops};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -193,7 +194,10 @@ impl<'a> Farm<'a> {
         let failed = |error| broken("run the farm's client", &error);
         // A client that ends before it opens the file must not seem to repeat the last result.
         self.write(RESULT_FILE, "")?;
-        let mut child = self.command().and_then(|mut command| command.args(words).spawn()).map_err(failed)?;
+        let mut child = self
+            .command()
+            .and_then(|mut command| command.args(with_origin(words, self.order)).spawn())
+            .map_err(failed)?;
         let stderr = child.stderr.take().ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;
         let (mut lines, mut stop) = (BufReader::new(stderr).split(b'\n'), None);
         let mut progress =
@@ -256,6 +260,21 @@ impl<'a> Farm<'a> {
     }
 }
 
+/// Adds the options by which the farm's history lists a build. They are no part of the image or of the cache's keys.
+fn with_origin(words: &[OsString], order: &Order) -> Vec<OsString> {
+    let number = order.number.to_string();
+    let origin = [
+        (DEPLOY_APP, Some(&order.app)),
+        (DEPLOY_NUMBER, Some(&number)),
+        (DEPLOY_BY, order.started_by.as_ref()),
+        ("vcs:revision", order.revision.as_ref()),
+    ];
+    let options = origin.into_iter().filter_map(|(name, value)| Some(option(&format!("--opt={name}"), value?)));
+    // The client passes what follows `--` to buildctl.
+    let separator = words.iter().all(|word| word != "--").then(|| OsString::from("--"));
+    words.iter().cloned().chain(separator).chain(options).collect()
+}
+
 fn stopped(stop: Stop) -> BuildFailure {
     failure("Interrupted", format!("{}: the build timed out, or its pod was removed", stop.word()))
 }
@@ -292,5 +311,19 @@ mod tests {
         let config = docker_config(pull, r#"{"auths":{"r":{"auth":"3"}}}"#).unwrap();
         assert_eq!(config, r#"{"auths":{"a":{"auth":"1"},"r":{"auth":"3"}}}"#);
         assert!(!docker_config(r#"{"auths":"hunter2"}"#, "{}").unwrap_err().cause.contains("hunter2"));
+    }
+
+    #[test]
+    fn every_build_names_its_deploy_and_its_commit_to_the_history() {
+        let (started_by, revision) = (Some("grace@example.com".into()), Some("0a1b".into()));
+        let order = Order { app: "shop".into(), number: 2, started_by, revision, ..Order::default() };
+        let line = |words: &[&str]| {
+            let words = with_origin(&Vec::from_iter(words.iter().map(OsString::from)), &order);
+            Vec::from_iter(words.iter().map(|word| word.to_string_lossy())).join(" ")
+        };
+        let origin =
+            "--opt=deploy:app=shop --opt=deploy:number=2 --opt=deploy:by=grace@example.com --opt=vcs:revision=0a1b";
+        assert_eq!(line(&["source"]), format!("source -- {origin}"));
+        assert_eq!(line(&["source", "--", "--local=a=b"]), format!("source -- --local=a=b {origin}"));
     }
 }

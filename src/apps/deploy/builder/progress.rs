@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::Step;
 use bko_apps_core::job;
+use bko_base::buildkit::Kind;
 use bko_base::stopped_step;
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -268,9 +269,23 @@ impl Progress {
         self.vertexes.iter().find(|vertex| !vertex.error.is_empty() && !is_cancelled(&vertex.error))
     }
 
+    /// What a timeline shows, which includes base images.
     pub(crate) fn steps(&self) -> Vec<Step> {
+        self.steps_where(Vertex::is_step)
+    }
+
+    /// The steps that count in the figures, by the farm's rule.
+    pub(crate) fn counted_steps(&self) -> Vec<Step> {
+        self.steps_where(|vertex| {
+            let name = vertex.name.strip_prefix(&self.prefix).unwrap_or(&vertex.name);
+            let has_inputs = self.inputs.get(&vertex.digest).is_some_and(|inputs| !inputs.is_empty());
+            Kind::of(name, has_inputs) == Kind::Step
+        })
+    }
+
+    fn steps_where(&self, is_wanted: impl Fn(&Vertex) -> bool) -> Vec<Step> {
         let own = self.own();
-        let steps = self.vertexes.iter().filter(|vertex| vertex.is_step() && own.contains(&vertex.digest));
+        let steps = self.vertexes.iter().filter(|vertex| is_wanted(vertex) && own.contains(&vertex.digest));
         let began = |vertex: &Vertex| vertex.runs.keys().next().copied();
         let first = steps.clone().filter_map(began).min();
         let start = |vertex: &Vertex| began(vertex)?.duration_since(first?).as_millis().try_into().ok();
@@ -362,6 +377,24 @@ pub(crate) mod tests {
         }
         let names: Vec<_> = progress.steps().into_iter().map(|step| step.name).collect();
         assert_eq!(names, ["[3/3] RUN x", "[2/3] RUN x", "[1/3] COPY a /"]);
+    }
+
+    #[test]
+    fn a_base_image_is_on_the_timeline_and_counts_as_no_step() {
+        let (at, mut progress) = ("2026-01-01T00:00:00Z", Progress::of("arm64"));
+        for (digest, name, inputs, cached) in [
+            ("base", "[1/3] FROM python", vec![], false),
+            ("copy", "[2/3] COPY a /", vec!["base"], true),
+            ("run", "[3/3] RUN make", vec!["copy"], false),
+        ] {
+            let vertex = serde_json::json!({
+                "digest": digest, "name": name, "inputs": inputs, "started": at, "completed": at, "cached": cached,
+            });
+            progress.read(&serde_json::json!({"vertexes": [vertex]}).to_string());
+        }
+        let mut report = job::Report::default();
+        crate::push::count(&mut report, &progress);
+        assert_eq!((report.cached_steps, report.total_steps, report.steps.len()), (1, 2, 3));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use bko_apps_core::api::{BuildFailure, Step};
 use bko_apps_core::job::Report;
 
 use crate::farm::{Farm, Outage, option, read};
+use crate::progress::Progress;
 use crate::verdict::PushFault;
 
 /// The flag that runs every step again.
@@ -25,7 +26,7 @@ pub(crate) async fn push(
     loop {
         let ended = farm.build(&words).await?;
         if outage.failures == 0 {
-            count(report, ended.progress.steps());
+            count(report, &ended.progress);
         }
         let Err(failure) = ended.result() else { return Ok(read(&digest)?.trim().to_owned()) };
         if reasons.last() != Some(&failure.reason) {
@@ -41,13 +42,18 @@ pub(crate) async fn push(
 }
 
 /// Adds the steps that an earlier build has not had. On the time axis they follow its last one.
-pub(crate) fn count(report: &mut Report, mut steps: Vec<Step>) {
-    steps.retain(|step| report.steps.iter().all(|earlier| earlier.name != step.name));
+pub(crate) fn count(report: &mut Report, progress: &Progress) {
+    let [steps, counted] = [progress.steps(), progress.counted_steps()].map(|mut steps| {
+        steps.retain(|step: &Step| report.steps.iter().all(|earlier| earlier.name != step.name));
+        steps
+    });
+    for step in counted {
+        report.total_steps += 1;
+        report.cached_steps += u32::from(step.cached);
+    }
     let end = report.steps.iter().filter_map(|step| Some(step.start?.saturating_add(step.millis))).max().unwrap_or(0);
     for mut step in steps {
         step.start = step.start.map(|start| start.saturating_add(end));
-        report.total_steps += 1;
-        report.cached_steps += u32::from(step.cached);
         report.steps.push(step);
     }
 }

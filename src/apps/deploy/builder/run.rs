@@ -79,7 +79,6 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     Ok(())
 }
 
-/// Even with `no_cache`, BuildKit counts a `FROM` as cached if the registry still has the same image.
 fn cache_summary(report: &Report, no_cache: bool) -> String {
     if no_cache {
         return "built without the cache".into();
@@ -148,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_build_without_the_cache_does_not_count_its_base_image() {
+    fn a_build_without_the_cache_says_so() {
         let report = Report { cached_steps: 1, total_steps: 2, ..Report::default() };
         assert_eq!(cache_summary(&report, true), "built without the cache");
         assert_eq!(cache_summary(&report, false), "1 of 2 steps came from the cache");

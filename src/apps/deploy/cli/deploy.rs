@@ -17,7 +17,7 @@ use serde_json::json;
 use super::archive::{self, Commit, Refusal, Tree};
 use super::file::{self, File};
 use super::follow::ChangeArgs;
-use super::store;
+use super::{prediction, store};
 use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::deploy::ops::deploy::{Checked, Deploy, Settings};
@@ -36,6 +36,9 @@ pub(crate) struct DeployArgs {
     /// Build without the cache this once, on freshly pulled base images
     #[arg(long, conflicts_with = "image")]
     no_cache: bool,
+    /// Show what the deploy would keep, lose and not be able to undo, without uploading or changing anything
+    #[arg(long, conflicts_with_all = ["message", "no_wait"])]
+    dry_run: bool,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -76,9 +79,23 @@ pub(crate) struct SourceArgs {
     switch_to: Vec<String>,
 }
 
+/// What a deploy is prepared for.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Purpose {
+    Release,
+    /// It will not be released, so nothing is created or asked for it.
+    Rehearsal,
+    /// Nor is its archive uploaded.
+    Review,
+}
+
 pub(crate) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
-    let start = instant();
-    let (app, deploy) = prepare(cli, &args.source, args.rehearse, false).await?;
+    let (start, purpose) = (instant(), if args.dry_run { Purpose::Review } else { Purpose::Release });
+    let (app, deploy) = prepare(cli, &args.source, args.rehearse, purpose).await?;
+    if args.dry_run {
+        let found = app.check(&deploy).await?.prediction;
+        return cli.print(&found, &prediction::lines(&found).join("\n"));
+    }
     if args.no_cache {
         let request = Box::pin(app.build_without_cache(Some(&deploy), args.change.note()));
         return args.change.carry_out(cli, &app, request, start, None).await;
@@ -92,15 +109,14 @@ pub(crate) async fn rebuild_without_cache(cli: &Cli, change: &ChangeArgs) -> Out
     change.carry_out(cli, &app, Box::pin(app.build_without_cache(None, change.note())), instant(), None).await
 }
 
-/// The app and the deploy, whose archive is uploaded. With `is_dry` it will not be released, so nothing is made or
-/// asked for it.
+/// The app and the deploy, whose archive is uploaded.
 pub(crate) async fn prepare(
     cli: &Cli,
     args: &SourceArgs,
     rehearse: Option<bool>,
-    is_dry: bool,
+    purpose: Purpose,
 ) -> Outcome<(Backend, Deploy)> {
-    let folder = args.folder.as_path();
+    let (folder, is_dry) = (args.folder.as_path(), purpose != Purpose::Release);
     if !folder.is_dir() {
         return Err(usage(format!("{} is not a folder", folder.display())));
     }
@@ -132,7 +148,7 @@ pub(crate) async fn prepare(
     if let Some(File { place, name: Some(name), .. }) = &file
         && name != app.name()
     {
-        let effect = if is_dry { "is rehearsed on" } else { "replaces the settings of" };
+        let effect = if purpose == Purpose::Rehearsal { "is rehearsed on" } else { "replaces the settings of" };
         cli.say(&format!("warning: {place} belongs to \"{name}\", but {effect} \"{}\"", app.name()));
     } else if !is_dry && file.as_ref().is_some_and(|file| file.create && file.name.is_some()) {
         crate::projects::cli::lifecycle::create_if_missing(cli, &app).await?;
@@ -160,7 +176,7 @@ pub(crate) async fn prepare(
     if !is_dry {
         crate::data::cli::addons::switch::ask(&app, &mut deploy).await.map_err(advise)?;
     }
-    if is_of_folder && builds {
+    if is_of_folder && builds && purpose != Purpose::Review {
         // What would be refused is not packed.
         let checked = app.check(&deploy).await.map_err(advise)?;
         let extent = if wider.is_some() { "the contexts in" } else { "all of" };

@@ -149,6 +149,9 @@ fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Valu
         (Some(live), _) => format!("Release v{live} is still running."),
         (None, _) => "No release is live.".into(),
     });
+    if info.status.returned_to.is_some() && info.status.phase == Some(bko_apps_core::api::AppPhase::Failed) {
+        complain("The failed change is not kept in the app's settings. `bko-install app retry` makes it again.");
+    }
     if cli.json {
         (json["reason"], json["message"]) = (reason.into(), message.into());
         (json["logTail"], json["hint"]) = (json!(log_tail), json!(cause.hint));

@@ -29,7 +29,8 @@ pub(crate) async fn run(cli: &Cli, PromoteArgs { from, dry_run, change }: Promot
     let plan = app.call(GET_PROMOTION, &[]).query(&PromotionQuery { from }).slow().send().await?;
     let text = describe(&plan, app.name());
     if dry_run {
-        return cli.print(&plan, &text);
+        let predicted = if plan.is_done { Vec::new() } else { super::prediction::lines(&plan.prediction) };
+        return cli.print(&plan, &[vec![text], predicted].concat().join("\n"));
     }
     cli.say(&text);
     if plan.is_done {
@@ -37,6 +38,7 @@ pub(crate) async fn run(cli: &Cli, PromoteArgs { from, dry_run, change }: Promot
         (json["ok"], json["request"]) = (json!(true), json!(null));
         return cli.show(&json, "There is nothing to promote, so no release was created.");
     }
+    plan.prediction.warnings.iter().for_each(|warning| cli.say(&format!("warning: {warning}")));
     change.submit(cli, &app, Order::Promote { from: plan.from, release: Some(plan.release) }, start, None).await
 }
 

@@ -36,13 +36,15 @@ fn reason(spec: &ReleaseSpec) -> String {
     format!("{:?}{to}", spec.reason).to_lowercase()
 }
 
-/// What the release changes. A rollback and a promotion name the commit that they bring.
+/// What the release changes. A rollback and a promotion name the commit that they bring, and a plain image its tag.
 fn subject(release: &Release) -> Option<String> {
     let spec = &release.spec;
     let is_promotion = spec.reason == Reason::Deploy && spec.build.is_none();
     let brought = release.commit().filter(|_| is_promotion || spec.reason == Reason::Rollback);
     let parts = Vec::from_iter(spec.subject.clone().into_iter().chain(brought.map(|commit| commit.subject)));
-    (!parts.is_empty()).then(|| parts.join(": "))
+    let brings_image = matches!(spec.reason, Reason::Deploy | Reason::Rollback);
+    let tag = release.annotations().get(annotation::IMAGE_NAME).filter(|_| brings_image).cloned();
+    (!parts.is_empty()).then(|| parts.join(": ")).or(tag)
 }
 
 /// The phase `Phase` says nothing beside its label.
@@ -128,6 +130,7 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Commit", release.commit().map(|commit| commit.subject)),
         ("Author", release.commit().map(|commit| commit.author)),
         ("Image", (!spec.has_only_process_images()).then(|| image_name(spec))),
+        ("Tag", release.annotations().get(annotation::IMAGE_NAME).cloned()),
         ("Images", process_image_names(spec)),
         ("Trimmed", release.is_trimmed().then(|| "its image was deleted to free disk space".to_owned())),
         ("Processes", list(&Vec::from_iter(spec.processes.keys().cloned()))),

@@ -15,7 +15,7 @@ use crate::cli::session::Cli;
 use crate::data::api::addons::BackupRequest;
 use crate::data::ops::backups::update_backups::{Progress, WITHOUT_BACKUP};
 use crate::deploy::api::updates::{BACK_UP_FOR_UPDATE, GET_UPDATE, LIST_UPDATE_BACKUPS, UPDATE_IMAGES};
-use crate::deploy::ops::image_updates::{ImageState, NewDigest, Plan, Update};
+use crate::deploy::ops::image_updates::{Plan, Update, new_digests};
 use crate::ops::{Outcome, POLL_INTERVAL, failed, instant};
 use crate::projects::cli::inspect::summary;
 
@@ -43,7 +43,7 @@ pub(crate) async fn run(cli: &Cli, UpdateArgs { check, no_backup, change }: Upda
     }
     cli.say(&describe(&plan));
     require_answers(&plan)?;
-    let images = Vec::from_iter(plan.images.iter().filter_map(new_digest));
+    let images = new_digests(&plan.images);
     if images.is_empty() {
         let (mut json, _) = summary(&app, &app.info().await?);
         (json["ok"], json["request"]) = (json!(true), json!(null));
@@ -69,11 +69,6 @@ pub(crate) async fn run(cli: &Cli, UpdateArgs { check, no_backup, change }: Upda
 
 fn covers(has_backups: bool) -> &'static str {
     if has_backups { " and the data" } else { "" }
-}
-
-fn new_digest(state: &ImageState) -> Option<NewDigest> {
-    let digest = state.latest.clone().filter(|_| state.moved)?;
-    Some(NewDigest { process: state.process.clone(), image: state.image.clone(), digest })
 }
 
 /// The images of a stack may depend on each other, so none is updated while the state of one is unknown.
@@ -153,7 +148,7 @@ mod tests {
         let mut plan: Plan = bko_base::json::from_value(&plan).unwrap();
         let text = describe(&plan);
         assert!(["(app)", "up to date", "moved to cc", "unknown"].iter().all(|part| text.contains(part)), "{text}");
-        let released = Vec::from_iter(plan.images.iter().filter_map(new_digest));
+        let released = new_digests(&plan.images);
         assert_eq!(json!(released), json!([{"process": "db", "image": "db:1", "digest": "sha256:cc"}]));
         assert_eq!(require_answers(&plan).unwrap_err().into_problem().error, "cannot check mail:1: it is away");
         plan.images.pop();

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use bko_apps_core::api::{App, annotation};
+use bko_apps_core::api::{App, Volume, annotation};
 use bko_apps_core::config::{Config, DEFAULT_SIZE, named_size};
+use bko_apps_core::reconcile::unshared_volume;
 use bko_apps_core::settings_file::opening::Guards;
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::{connection, sites, validate};
@@ -31,16 +32,6 @@ impl Change {
         Self { goal, edit: Box::new(edit) }
     }
 
-    /// A new release of the same content. With `rebuild`, the source is built or the image resolved again.
-    pub fn redeploy(rebuild: bool) -> Self {
-        let (key, subject) =
-            if rebuild { (annotation::REBUILD_AT, "rebuild") } else { (annotation::RESTARTED_AT, "restart") };
-        Self::new(Goal::stamped(key, String::new()), move |app| {
-            app.annotations_mut().insert(annotation::SUBJECT.into(), subject.into());
-            deployed(app)
-        })
-    }
-
     /// Makes the build of this deploy or rebuild run without the cache.
     pub(crate) fn without_cache(self) -> Self {
         let Self { goal, edit } = self;
@@ -55,27 +46,10 @@ impl Change {
         })
     }
 
-    /// A redeploy of what runs. It is refused if the latest release has failed, since a new one would have its content.
-    pub async fn restart(ctx: &Context) -> Outcome<Self> {
-        let status = ctx.app().await?.status.unwrap_or_default();
-        if let (Some(live), Some(latest)) = (status.live_release, ctx.release(status.latest_release).await?)
-            && latest.spec.number != live
-            && !latest.phase().is_under_way()
-        {
-            let number = latest.spec.number;
-            let hint = format!(
-                "restart the live release with `bko-install app rollback {live}`, or retry v{number} with \
-                     `bko-install app redeploy`"
-            );
-            let why = format!("v{live} is live, but a restart would retry v{number}, which did not go live");
-            return Err(refused(why).hint(hint));
-        }
-        Ok(Self::redeploy(false))
-    }
-
     /// Sets the number of instances of process types.
     pub async fn scale(ctx: &Context, counts: Vec<(String, i32)>) -> Outcome<Self> {
         check_types(ctx, &counts).await?;
+        check_volumes(ctx, &counts).await?;
         let config = ctx.config().await.ok();
         Ok(Self::new(Goal { counts: counts.iter().cloned().collect(), ..Goal::default() }, move |app| {
             for (name, count) in &counts {
@@ -136,6 +110,8 @@ impl Change {
         // After a rollback, the same update is a new request again.
         let is_rollback = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::ROLLBACK_TO);
         marks.extend(is_rollback.then_some((annotation::PINNED_IMAGES, None)));
+        // A deploy replaces the change that has failed before it.
+        marks.extend(goal.is_deploy().then_some((annotation::FAILED_CHANGE, None)));
         let is_rebuild = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::REBUILD_AT);
         let (guards, opened) = (Mutex::new(Guards::default()), Mutex::new(Vec::new()));
         let edit = |app: &mut App| {
@@ -179,7 +155,7 @@ fn check_images(app: &App) -> Outcome {
     let lacking = spec.processes.iter().find(|(_, process)| !process.has_own_image());
     match lacking.filter(|_| has_own_images && spec.source.is_none() && spec.image.is_none()) {
         Some((name, _)) => Err(usage(format!("process type \"{name}\" has no image, and the app has none of its own"))
-            .hint("add the process type to shpyrd.yaml with an `image`, and deploy")),
+            .hint("give the process type an image, or choose another process whose image it runs")),
         None => Ok(()),
     }
 }
@@ -195,6 +171,21 @@ pub(crate) async fn process_types(ctx: &Context, app: &App) -> Outcome<BTreeSet<
     let latest = ctx.release(app.status.as_ref().and_then(|status| status.latest_release)).await?;
     let released = latest.into_iter().flat_map(|release| release.spec.processes.into_keys());
     Ok(released.chain(app.spec.processes.keys().cloned()).collect())
+}
+
+/// Refuses more instances than the controller would start of a process whose volume is not shared.
+async fn check_volumes(ctx: &Context, counts: &[(String, i32)]) -> Outcome {
+    let app = ctx.app().await?;
+    let release = ctx.release(app.status.as_ref().and_then(|status| status.target_release)).await?;
+    let processes = release.as_ref().map_or(&app.spec.processes, |release| &release.spec.processes);
+    for (name, _) in counts.iter().filter(|(_, count)| *count > 1) {
+        let Some(process) = processes.get(name).filter(|process| !process.volumes.is_empty()) else { continue };
+        if let Some(volume) = unshared_volume(process, &ctx.list::<Volume>("").await?) {
+            let why = format!("\"{name}\" can have only one instance, because its volume {volume} is not shared");
+            return Err(usage(why).hint("choose a larger size instead, or move the files to a shared volume"));
+        }
+    }
+    Ok(())
 }
 
 async fn check_types<T>(ctx: &Context, named: &[(String, T)]) -> Outcome {

@@ -1,7 +1,8 @@
 //! A source or an image, and the app's settings, in one update of the App. Shell.
 
-use bko_apps_core::api::{App, AppSpec, Binding, Commit, Process, Source, annotation};
+use bko_apps_core::api::{App, AppSpec, Binding, Commit, Process, Release, Source, annotation};
 use bko_apps_core::config::Config;
+use bko_apps_core::prediction::{self, Prediction};
 use bko_apps_core::settings_file::source::{Following, app_folder};
 use bko_apps_core::{rehearsal_request, settings_file, validate};
 use bko_base::printable;
@@ -49,7 +50,7 @@ pub struct Settings {
     pub spec: AppSpec,
 }
 
-/// What a deploy would build, as far as packing its source depends on it.
+/// What a deploy would do, and what it would build, as far as packing its source depends on it.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Checked {
@@ -62,6 +63,9 @@ pub struct Checked {
     /// Whether a deploy may name an `author`. An earlier console leaves this out, and refuses that field.
     #[serde(default)]
     pub accepts_author: bool,
+    /// What it keeps, what it loses, and what would not return.
+    #[serde(default)]
+    pub prediction: Prediction,
 }
 
 impl Change {
@@ -81,7 +85,11 @@ impl Deploy {
         let mut app = before.clone();
         self.apply(&mut app, config.as_ref())?;
         crate::data::ops::switches::require_consent_on(ctx, &before, self).await?;
-        let live = ctx.release(app.status.and_then(|status| status.live_release)).await;
+        let status = before.status.clone().unwrap_or_default();
+        let releases = if status.latest_release.is_some() { ctx.list::<Release>("").await? } else { Vec::new() };
+        let live = releases.iter().find(|release| Some(release.spec.number) == status.live_release);
+        let change = prediction::Change::Deploy { after: &app, has_settings: self.settings.is_some() };
+        let prediction = prediction::predict(&before, &releases, change);
         let of_image = |(name, Process { image, build, .. }): (String, Process)| {
             (name, Process { image, build, ..Process::default() })
         };
@@ -89,14 +97,16 @@ impl Deploy {
         Ok(Checked {
             spec: AppSpec { source: app.spec.source, build: app.spec.build, processes, ..AppSpec::default() },
             builder: config.map(|config| config.builder),
-            is_of_an_earlier_version: live.ok().flatten().is_some_and(|live| !live.spec.image_defaults),
+            is_of_an_earlier_version: live.is_some_and(|live| !live.spec.image_defaults),
             accepts_author: true,
+            prediction,
         })
     }
 
     /// Makes the add-ons that its settings bind, unless it would be refused, and tells which ones it detaches.
     pub(crate) async fn provide(&self, ctx: &Context, config: Option<&Config>) -> Outcome {
         if let Some(settings) = &self.settings {
+            volumes::classes::check_requests(ctx, &settings.spec).await?;
             volumes::warn_of_requests(ctx, &settings.spec).await;
         }
         let Some(Settings { place, spec }) = self.settings.as_ref().filter(|it| !it.spec.bindings.is_empty()) else {

@@ -34,6 +34,9 @@ pub(crate) struct Plan {
     pub(crate) release: u32,
     /// The app's own `image`, and the images of its processes.
     pub(crate) images: Vec<ImageState>,
+    /// The new digests of the tags that have moved, as `updateImages` takes them.
+    #[serde(default)]
+    pub(crate) updates: Vec<NewDigest>,
     /// The volumes and databases that are backed up first.
     pub(crate) data: Vec<DataName>,
     /// The data that is not backed up, in sentences.
@@ -67,6 +70,15 @@ pub(crate) struct NewDigest {
     pub(crate) digest: String,
 }
 
+/// The new digests of the images whose tags have moved.
+pub(crate) fn new_digests(images: &[ImageState]) -> Vec<NewDigest> {
+    let one = |state: &ImageState| {
+        let digest = state.latest.clone().filter(|_| state.moved)?;
+        Some(NewDigest { process: state.process.clone(), image: state.image.clone(), digest })
+    };
+    images.iter().filter_map(one).collect()
+}
+
 /// The App and its live release.
 pub(crate) async fn live(ctx: &Context) -> Outcome<(App, ReleaseSpec)> {
     let app = ctx.app().await?;
@@ -80,13 +92,13 @@ pub(crate) async fn plan(ctx: &Context, asker: Asker) -> Outcome<Plan> {
     let (app, live) = live(ctx).await?;
     let images = Box::pin(tags::look_up(ctx, &app, &live, asker)).await?;
     let (data, warnings) = update_backups::covered(ctx, &app, &live).await?;
-    Ok(Plan { release: live.number, images, data, warnings })
+    Ok(Plan { release: live.number, updates: new_digests(&images), images, data, warnings })
 }
 
-/// Refuses an update unless `release` is both live and the latest. A new release takes its content from the latest.
+/// Refuses an update unless `release` is both live and the one that a new release takes its content from.
 pub(crate) fn require_rest(app: &App, release: u32) -> Outcome {
     let status = app.status.clone().unwrap_or_default();
-    let (live, latest) = (status.live_release.unwrap_or(0), status.latest_release.unwrap_or(0));
+    let (live, latest) = (status.live_release.unwrap_or(0), status.base_release().unwrap_or(0));
     if live != release {
         let failure = refused(format!("v{live} has replaced v{release} as the live release, so nothing was updated"));
         return Err(failure.hint("run `bko-install app update` again"));

@@ -29,6 +29,8 @@ pub enum Order {
         /// Whether the source is built or the image resolved again.
         rebuild: bool,
     },
+    /// See [`Change::retry`].
+    Retry,
     /// See [`Change::restart`].
     Restart,
     /// See [`Change::scale`].
@@ -87,7 +89,8 @@ impl Order {
             Self::Detach(kind, name) => Change::detach(ctx, kind, name).await?,
             Self::Rollback(to) => Change::rollback(ctx, to).await?,
             Self::Promote { from, release } => Change::promote(ctx, &from, release).await?,
-            Self::Redeploy { rebuild } => Change::redeploy(rebuild),
+            Self::Redeploy { rebuild } => Change::redeploy(ctx, rebuild).await?,
+            Self::Retry => Change::retry(ctx).await?,
             Self::Restart => Change::restart(ctx).await?,
             Self::Scale(counts) => Change::scale(ctx, counts).await?,
             Self::Resize(sizes) => Change::resize(ctx, sizes).await?,

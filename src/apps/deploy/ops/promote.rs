@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use bko_apps_core::api::{App, AppPhase, Binding, Commit, Image, Process, Release, ReleaseSpec, annotation};
 use bko_apps_core::config::Config;
+use bko_apps_core::prediction::{self, Prediction};
 use bko_apps_core::preview;
 use bko_apps_core::promotion::{Promotion, complete_stack, private_digest};
 use bko_base::error::{Code, Failure};
@@ -52,6 +53,9 @@ pub(crate) struct Plan {
     pub(crate) processes: Vec<String>,
     /// What the image has there and would lack here, in sentences.
     pub(crate) warnings: Vec<String>,
+    /// What the promotion keeps, what it loses, and what would not return.
+    #[serde(default)]
+    pub(crate) prediction: Prediction,
 }
 
 /// The app that a promotion comes from.
@@ -104,10 +108,6 @@ impl Origin {
     }
 }
 
-async fn live(ctx: &Context, app: &App) -> Outcome<Option<ReleaseSpec>> {
-    Ok(ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?.map(|release| release.spec))
-}
-
 fn digest(image: &Image) -> &str {
     image.reference.rsplit('@').next().unwrap_or_default()
 }
@@ -143,8 +143,11 @@ impl Change {
 /// What a promotion from this app would do. It fails as the promotion would.
 pub(crate) async fn plan(ctx: &Context, from: &str, asker: Asker) -> Outcome<Plan> {
     let (origin, before, config) = (Origin::read(ctx, from).await?, ctx.app().await?, ctx.config().await.ok());
-    let (after, old) = (origin.check(ctx, before.clone(), config.as_ref()).await?, live(ctx, &before).await?);
-    let (new, old) = (&origin.live, old.as_ref());
+    let after = origin.check(ctx, before.clone(), config.as_ref()).await?;
+    let (releases, live) = (ctx.list::<Release>("").await?, before.status.as_ref().and_then(|it| it.live_release));
+    let (new, old) = (&origin.live, releases.iter().map(|it| &it.spec).find(|it| Some(it.number) == live));
+    let prediction =
+        prediction::predict(&before, &releases, prediction::Change::Promotion { after: &after, from: new });
     let mut warnings = lacks(new, &after);
     let (theirs, own) = (variables(&origin.ctx, &origin.app).await?, variables(ctx, &after).await?);
     let missing = Vec::from_iter(theirs.difference(&own).map(String::as_str));
@@ -171,6 +174,7 @@ pub(crate) async fn plan(ctx: &Context, from: &str, asker: Asker) -> Outcome<Pla
         brings,
         processes: process_changes(old, new, &after),
         warnings: warnings.iter().map(|warning| printable::line(warning, 1000)).collect(),
+        prediction,
     })
 }
 

@@ -8,14 +8,14 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::ops::context::{Context, Outcome};
 
 type Values = BTreeMap<String, ByteString>;
 
 /// How the environment changes.
-#[derive(Debug, Default, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "VariableChanges")]
 pub(crate) struct Differences {
     /// Config vars.
@@ -25,7 +25,7 @@ pub(crate) struct Differences {
 }
 
 /// Names of variables.
-#[derive(Debug, Default, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "VariableNames")]
 pub(crate) struct Names {
     /// Those that come.

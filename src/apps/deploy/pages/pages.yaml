@@ -14,7 +14,17 @@
 
 - path: /apps/{project}/deploy/confirm
   template: deploy-confirm.html
-  reads: {app: getAppOverview}
+  reads:
+    app: getAppOverview
+    check:
+      operation: checkDeploy
+      when: query.image or query.git
+      optional: true
+      query: {settingsFromSource: query.settings != 'keep'}
+      body:
+        image: query.image or none
+        subPath: query.folder or none
+        git: "{'url': query.git, 'revision': query.revision or none, 'credentialsSecret': query.secret or none} if query.git else none"
   action:
     call:
       operation: deploy
@@ -67,11 +77,11 @@
   reads: {change: getRequestState, app: getAppOverview, vars: {operation: listConfigVars, when: change.hasEnded}}
   live: {every: 1s, until: change.hasEnded}
 
-- path: /apps/{project}/redeploy
-  template: redeploy.html
+- path: /apps/{project}/retry
+  template: retry.html
   reads: {app: getAppOverview}
   action:
-    call: {operation: redeploy, body: {rebuild: form.rebuild == 'true'}}
+    call: {operation: retry}
     then: url('/apps', path.project, 'changes', answer.handle)
 
 - path: /apps/{project}/restart
@@ -85,11 +95,13 @@
   template: rollback.html
   reads:
     app: getAppOverview
-    changes: {operation: checkRollback, query: [release]}
+    changes: {operation: checkRollback, query: [release, images]}
   action:
     requires:
       name the release to go back to: form.release
-    call: {operation: rollback, body: {release: form.release|whole, config: form.config or none, note: form.note or none}}
+    call:
+      operation: rollback
+      body: {release: form.release|whole, images: query.images == 'true', config: form.config or none, note: form.note or none}
     then: url('/apps', path.project, 'changes', answer.handle)
 
 - path: /apps/{project}/cancel
@@ -123,4 +135,31 @@
     requires:
       choose the app to promote from: query.from and form.release
     call: {operation: promote, body: {from: query.from, release: form.release|whole, note: form.note or none}}
+    then: url('/apps', path.project, 'changes', answer.handle)
+
+# An update has up to three steps: the check of the tags, the backups, and the release.
+- path: /apps/{project}/update
+  template: update.html
+  reads:
+    app: getAppOverview
+    plan: {operation: getUpdate, when: app.live}
+  action:
+    call: {operation: backUpForUpdate}
+    then: url('/apps', path.project, 'update', 'backups', answer.request)
+
+- path: /apps/{project}/update/backups/{request}
+  template: update-backups.html
+  reads: {all: listUpdateBackups}
+  live: {every: 2s, until: "not all|rejectattr('backup')|list and not all|selectattr('backup.phase', 'eq', 'Running')|list"}
+
+- path: /apps/{project}/update/confirm
+  template: update-confirm.html
+  reads: {app: getAppOverview, plan: getUpdate}
+  action:
+    requires:
+      a registry has not answered, so nothing was updated: not plan.images|selectattr('error')|list
+      a tag has moved since this page was loaded, so nothing was updated; review the new digests and confirm again: form.digests == plan.updates|map(attribute='digest')|join(' ')
+    call:
+      operation: updateImages
+      body: {release: form.release|whole, images: plan.updates, backups: query.backups or none, note: form.note or none}
     then: url('/apps', path.project, 'changes', answer.handle)

@@ -1,8 +1,7 @@
 //! Builds in a list, and the steps of one on a time axis. Pure.
 
-use bko_apps_core::api::{Build, BuildPhase, BuiltImage, Strategy, annotation};
+use bko_apps_core::api::{Build, BuildPhase, BuiltImage, Strategy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -40,7 +39,7 @@ pub(crate) struct BuildSummary {
     images: Vec<ProcessImage>,
     /// The first release that is kept of those that run its image.
     release: Option<u32>,
-    /// Who has asked for it. It is known while it runs, and then from its release.
+    /// Who has asked for it.
     actor: Option<String>,
 }
 
@@ -67,8 +66,6 @@ impl BuildSummary {
         let span = status.started_at.as_ref().zip(status.ended_at.as_ref());
         let releases = now.releases.iter().filter(|release| release.spec.build == Some(spec.number));
         let release = releases.min_by_key(|release| release.spec.number);
-        let is_asked_for = now.status.latest_build == Some(spec.number) && !build.phase().has_ended();
-        let asker = now.app.annotations().get(annotation::ACTOR).filter(|_| is_asked_for && !spec.automatic);
         Self {
             number: spec.number,
             phase: build.phase(),
@@ -86,7 +83,7 @@ impl BuildSummary {
             image: status.image.filter(|_| !spec.processes.skips_app_image).map(|image| image.reference),
             images: status.images.into_iter().map(ProcessImage::from).collect(),
             release: release.map(|release| release.spec.number),
-            actor: release.map_or(asker, |release| release.spec.actor.as_ref()).cloned(),
+            actor: build.actor().or_else(|| release?.spec.actor.as_ref()).cloned(),
         }
     }
 }

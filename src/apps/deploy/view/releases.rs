@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, ReleaseSpec, RestorePoint};
-use bko_apps_core::command::without_supervisor;
+use bko_apps_core::command::as_written;
+use bko_apps_core::history::History;
+use bko_apps_core::prediction::{Change, DataReturn, Prediction, predict};
 use bko_apps_core::validate::RELEASE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -17,10 +19,10 @@ use crate::projects::ops::kept::original_creation;
 use crate::projects::ops::snapshot::Snapshot;
 
 /// A release without its settings.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ReleaseSummary {
-    number: u32,
+    pub(crate) number: u32,
     phase: ReleasePhase,
     reason: Reason,
     /// Such as the subject of a commit.
@@ -28,12 +30,21 @@ pub(crate) struct ReleaseSummary {
     note: Option<String>,
     actor: Option<String>,
     image: String,
+    /// That image as its deploy has written it, with the tag. None if it was built, or if the app has none of its own.
+    image_name: Option<String>,
+    /// The images, as they are written, that it has and the release that was live before it had not.
+    new_images: Vec<String>,
+    /// The process types that this rollback has left on their newer image.
+    kept_images: Vec<String>,
     /// Whether `image` only repeats that of a process, because every process type has its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_imageless: bool,
     /// The pinned images of the process types that have their own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     images: BTreeMap<String, String>,
+    /// The same images as they are written, with their tags.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    written_images: BTreeMap<String, String>,
     revision: Option<String>,
     /// The first line of the message of that revision's commit.
     commit_subject: Option<String>,
@@ -46,11 +57,11 @@ pub(crate) struct ReleaseSummary {
     /// Whether it has a release command.
     has_command: bool,
     /// Whether its image was deleted to free disk space, so that a rollback to it is refused.
-    trimmed: bool,
+    pub(crate) trimmed: bool,
     /// To what its databases can return, once that has been started.
     restore_points: Vec<RestorePoint>,
     /// Which of `image`, `processes` and `variables` differ from the release that was live before it, if that is kept.
-    changed: Option<Vec<&'static str>>,
+    changed: Option<Vec<String>>,
 }
 
 impl ReleaseSummary {
@@ -62,7 +73,7 @@ impl ReleaseSummary {
                 ("processes", !old.processes.iter().map(named_fields).eq(spec.processes.iter().map(named_fields))),
                 ("variables", old.env_hash != spec.env_hash),
             ];
-            parts.into_iter().filter_map(|(part, differs)| differs.then_some(part)).collect()
+            parts.into_iter().filter_map(|(part, differs)| differs.then_some(part)).map(str::to_owned).collect()
         });
         Self {
             number: spec.number,
@@ -72,8 +83,15 @@ impl ReleaseSummary {
             note: spec.note.clone(),
             actor: spec.actor.clone(),
             image: spec.app_image().reference.clone(),
+            image_name: (spec.build.is_none() && !spec.has_only_process_images()).then(|| release.app_image_name()),
+            new_images: new_images(now.live_before(spec.number), release),
+            kept_images: release.kept_images(),
             is_imageless: spec.has_only_process_images(),
             images: own_images(spec),
+            written_images: own_images(spec)
+                .into_keys()
+                .map(|name| (name.clone(), release.image_name(&name)))
+                .collect(),
             revision: spec.revision.clone(),
             commit_subject: release.commit().map(|commit| commit.subject),
             commit_author: release.commit().map(|commit| commit.author),
@@ -89,12 +107,28 @@ impl ReleaseSummary {
     }
 }
 
+/// The names of the pulled images of `new` that `old` did not run in the same process.
+pub(crate) fn new_images(old: Option<&Release>, new: &Release) -> Vec<String> {
+    let is_pulled = |it: &Process| it.image.is_some() || (it.build.is_none() && new.spec.build.is_none());
+    let is_new =
+        |name: &str| old.is_none_or(|old| old.spec.image_of(name).reference != new.spec.image_of(name).reference);
+    let processes = new.spec.processes.iter().filter(|(name, process)| is_pulled(process) && is_new(name));
+    BTreeSet::from_iter(processes.map(|(name, _)| new.image_name(name))).into_iter().collect()
+}
+
 /// Where a rollback goes.
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct RollbackQuery {
-    /// Default: the live release if a later change did not go live, else the one that was live before it.
+    /// Default: the release that was live before the live one.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<u32>,
+    /// Whether processes that have their own image and write to a volume return to their older image too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub images: Option<bool>,
+    /// In place of both: code and data return to just before this release's release command or new image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_before: Option<u32>,
 }
 
 /// The release that undoes the last change. After one that did not go live that is the live release, since the change is
@@ -110,11 +144,11 @@ pub(crate) fn rollback_target(now: &Snapshot) -> Option<u32> {
 }
 
 /// How a release differs from another.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct ReleaseChanges {
     /// None if no release was live before, or if that is no longer kept.
     from: Option<ReleaseSummary>,
-    to: ReleaseSummary,
+    pub(crate) to: ReleaseSummary,
     /// Why `to` did not become live.
     cause: Option<Cause>,
     /// What differs beside variables.
@@ -124,10 +158,13 @@ pub(crate) struct ReleaseChanges {
     /// The config vars for which the rollback needs the choice `config`. For the changes of a release, that is the
     /// rollback of code and data.
     pub(crate) undone: Vec<String>,
+    /// What the rollback keeps, what it loses, and what does not return. Absent for the changes of a release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) prediction: Option<Prediction>,
 }
 
 /// Something that differs. A side is none where it is not set.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "ChangedSetting")]
 struct Setting {
     /// Such as `image`, `process worker` or `web.size`.
@@ -140,14 +177,44 @@ impl ReleaseChanges {
     pub(crate) fn new(from: Option<&Release>, to: &Release, variables: Option<Differences>, now: &Snapshot) -> Self {
         let summary = |release| ReleaseSummary::of(release, now);
         let (cause, settings) = (Cause::of_release(to), settings(from, to));
-        Self { from: from.map(summary), to: summary(to), cause, settings, variables, undone: Vec::new() }
+        Self {
+            from: from.map(summary),
+            to: summary(to),
+            cause,
+            settings,
+            variables,
+            undone: Vec::new(),
+            prediction: None,
+        }
+    }
+
+    /// From what really runs to what would run after a rollback.
+    pub(crate) fn of_rollback(
+        to: &Release,
+        images: bool,
+        data: Option<&DataReturn>,
+        variables: Option<Differences>,
+        now: &Snapshot,
+    ) -> Self {
+        let (history, live) = (History::of(&now.status, &now.releases), now.release(now.status.live_release));
+        let content = |of: &Release, images: bool| Release { spec: history.rollback(&of.spec, images), ..of.clone() };
+        Self {
+            settings: settings(live.map(|live| content(live, false)).as_ref(), &content(to, images)),
+            prediction: Some(predict(&now.app, &now.releases, Change::Rollback { to, images, data })),
+            ..Self::new(live, to, variables, now)
+        }
     }
 }
 
 fn settings(from: Option<&Release>, to: &Release) -> Vec<Setting> {
     let (old, new) = (from.map(|from| from.spec.clone()).unwrap_or_default(), &to.spec);
+    let is_same = old.app_image().reference == new.app_image().reference;
     let image = |release: &Release| {
-        (!release.spec.has_only_process_images()).then(|| release.spec.app_image().reference.clone())
+        let reference = &release.spec.app_image().reference;
+        // Another tag of the same digest is no change.
+        let tagged = reference.split_once('@').filter(|_| !is_same);
+        let tagged = tagged.map(|(_, digest)| format!("{}@{digest}", release.app_image_name()));
+        (!release.spec.has_only_process_images()).then(|| tagged.unwrap_or_else(|| reference.clone()))
     };
     let (old_images, new_images) = (own_images(&old), own_images(new));
     let mut all = vec![
@@ -192,8 +259,8 @@ fn own_images(release: &ReleaseSpec) -> BTreeMap<String, String> {
 
 /// What a process type runs.
 pub(crate) fn command(process: &Process) -> String {
-    let words = [without_supervisor(&process.command), &process.args[..]].concat();
-    if words.is_empty() { "the image's command".into() } else { words.join(" ") }
+    let line = as_written(&[&process.command[..], &process.args[..]].concat());
+    if line.is_empty() { "the image's command".into() } else { line }
 }
 
 fn named_fields<'a>((name, process): (&'a String, &Process)) -> (&'a String, BTreeMap<String, String>) {
@@ -209,6 +276,7 @@ fn fields(process: &Process) -> BTreeMap<String, String> {
                 rest.extend(fields.into_iter().map(|(key, value)| (format!("{name}.{key}"), value)));
             }
             _ if name == ".replicas" => {}
+            _ if name == ".command" => drop(all.insert("command".into(), as_written(&process.command))),
             Value::String(text) => drop(all.insert(name[1..].to_owned(), text)),
             other => drop(all.insert(name[1..].to_owned(), other.to_string())),
         }
@@ -239,13 +307,47 @@ mod tests {
         let releases = [release(3, true, "a", large), release(2, false, "b", json!({})), release(1, true, "a", small)];
         let now = snapshot(json!({"releases": releases}));
         let changes = ReleaseChanges::new(now.live_before(3), &now.releases[0], None, &now);
-        assert_eq!(changes.to.changed, Some(vec!["processes"]));
+        assert_eq!(changes.to.changed, Some(vec!["processes".to_owned()]));
         let want = json!([
             {"name": "process old", "from": "the image's command", "to": null},
             {"name": "web.resources.limits.memory", "from": "128Mi", "to": "1Gi"},
             {"name": "process worker", "from": null, "to": "bin/work -v"},
         ]);
         assert_eq!(json!(changes.settings), want);
+    }
+
+    #[test]
+    fn a_release_shows_the_tag_and_the_command_that_its_author_wrote() {
+        let script = "trap 'trap \"\" TERM; kill -TERM 0; wait $!; exit $?' TERM INT QUIT; (eval) & wait $!";
+        let releases = [2, 1].map(|number| {
+            let web = json!({"command": ["/bin/sh", "-c", script, "sh", format!("date; serve {number}")]});
+            release(number, true, &format!("shop@sha256:{number}"), json!({"web": web}))
+        });
+        let mut now = snapshot(json!({"releases": releases}));
+        now.releases[0].annotations_mut().insert(bko_apps_core::api::annotation::IMAGE_NAME.into(), "shop:1.4".into());
+        let changes = ReleaseChanges::new(now.live_before(2), &now.releases[0], None, &now);
+        let want = json!([
+            {"name": "image", "from": "shop@sha256:1", "to": "shop:1.4@sha256:2"},
+            {"name": "web.command", "from": "date; serve 1", "to": "date; serve 2"},
+        ]);
+        assert_eq!((json!(changes.settings), changes.to.new_images), (want, vec!["shop:1.4".to_owned()]));
+    }
+
+    #[test]
+    fn a_rollback_shows_no_change_of_an_image_that_stays() {
+        let releases = [2, 1].map(|number| {
+            let db = json!({"image": format!("db:{number}"), "volumes": [{"name": "data", "path": "/data"}]});
+            let mut release = release(number, true, &format!("db@{number}"), json!({"db": db}));
+            release["spec"]["resolved"] = json!({"db": {"pinned": {"image": {"reference": format!("db@{number}")}}}});
+            release
+        });
+        let now = snapshot(json!({"status": {"liveRelease": 2, "targetRelease": 2}, "releases": releases}));
+        let found = |images: bool| {
+            let changes = ReleaseChanges::of_rollback(&now.releases[1], images, None, None, &now);
+            let names = Vec::from_iter(changes.settings.into_iter().map(|setting| setting.name));
+            json!([names, changes.prediction.unwrap().kept_images])
+        };
+        assert_eq!([found(false), found(true)], [json!([[], ["db"]]), json!([["db.pinnedImage", "db.image"], []])]);
     }
 
     #[test]

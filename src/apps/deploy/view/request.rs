@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::{Build, BuildPhase, RehearsalPhase};
+use bko_apps_core::api::{Build, BuildPhase, RehearsalPhase, ReleasePhase};
 use bko_apps_core::validate::RELEASE;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -19,6 +19,8 @@ pub(crate) struct RequestState {
     verb: &'static str,
     state: State,
     has_ended: bool,
+    /// Whether a later change has been made.
+    is_earlier: bool,
     /// The instances that it asks for.
     counts: BTreeMap<String, i32>,
     /// The instances of its release that are ready. Empty until that rolls out.
@@ -46,7 +48,7 @@ enum State {
     Failed,
     /// An earlier stage has failed.
     Skipped,
-    /// The app speaks of a later change, so nothing more is known of this one.
+    /// A later change has replaced it before its end, or its result is no longer kept.
     Superseded,
 }
 
@@ -67,12 +69,12 @@ impl RequestState {
             Some(Ending::Superseded) => (State::Superseded, None),
         };
         let (stages, has_ended) = (stages(&standing, state, now), state != State::Running);
-        let Standing { verb, counts, build, release, .. } = standing;
+        let Standing { verb, counts, build, release, is_earlier, .. } = standing;
         let output = if has_ended { Vec::new() } else { now.output.clone() };
         let rolls = release.is_some() && now.status.target_release == release;
         let processes = now.status.processes.iter().filter(|_| rolls);
         let ready = processes.map(|(name, process)| (name.clone(), process.updated)).collect();
-        Self { verb, state, has_ended, counts, ready, build, release, stages, cause, output }
+        Self { verb, state, has_ended, is_earlier, counts, ready, build, release, stages, cause, output }
     }
 }
 
@@ -83,6 +85,7 @@ fn stages(standing: &Standing, state: State, now: &Snapshot) -> Vec<Stage> {
     let is_built = |build: &Build| Some(build.spec.number) == standing.build && build.phase() == BuildPhase::Succeeded;
     let has_command = own.or(now.releases.first()).is_some_and(|release| release.spec.processes.contains_key(RELEASE));
     let has_returned = status.failure.as_ref().is_some_and(|it| Some(it.release) == standing.release && it.returned);
+    let has_returned = has_returned || own.is_some_and(|release| release.phase() == ReleasePhase::RolledBack);
     let has_rolled = own.is_some() && (status.target_release == standing.release || has_returned);
     let rehearsal = status.rehearsal.as_ref().filter(|seen| Some(seen.release) == standing.release);
     let all = match (state, standing.verb) {
@@ -119,7 +122,8 @@ mod tests {
     fn stages_of(release: Option<u32>, ending: Option<Ending>, status: Value) -> String {
         let releases = [2, 1].map(|number| json!({"spec": {"number": number, "processes": {"release": {}}}}));
         let now = snapshot(json!({"spec": {"source": {}}, "status": status, "releases": releases}));
-        let standing = Standing { verb: "deploy", counts: BTreeMap::new(), build: Some(2), release, ending };
+        let standing =
+            Standing { verb: "deploy", counts: BTreeMap::new(), build: Some(2), release, ending, is_earlier: false };
         let stages = RequestState::new(standing, &now).stages;
         Vec::from_iter(stages.iter().map(|stage| format!("{} {:?}", stage.name, stage.state))).join(", ")
     }
@@ -144,8 +148,14 @@ mod tests {
     fn the_instances_of_the_release_before_are_not_counted_as_new() {
         let ready = |target: u32| {
             let now = snapshot(json!({"status": {"targetRelease": target, "processes": {"web": {"updated": 1}}}}));
-            let standing =
-                Standing { verb: "config", counts: BTreeMap::new(), build: None, release: Some(2), ending: None };
+            let standing = Standing {
+                verb: "config",
+                counts: BTreeMap::new(),
+                build: None,
+                release: Some(2),
+                ending: None,
+                is_earlier: false,
+            };
             json!(RequestState::new(standing, &now).ready)
         };
         assert_eq!([ready(1), ready(2)], [json!({}), json!({"web": 1})]);

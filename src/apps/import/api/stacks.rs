@@ -9,6 +9,7 @@ use bko_api::need::DEVELOPER;
 use bko_api::{Call, Endpoint, Operation, Problem, Reason};
 use bko_apps_core::api::{Access, App};
 use bko_apps_core::config::Config;
+use bko_apps_core::prediction::Prediction;
 use bko_apps_core::{project, settings_file, sites};
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -78,6 +79,8 @@ pub(crate) struct StackReview {
     digest: String,
     /// Why the caller's deploy would be refused.
     refusal: Option<Problem>,
+    /// What the deploy keeps, what it loses, and what would not return. None if it would be refused.
+    prediction: Option<Prediction>,
 }
 
 /// A public host of the app.
@@ -130,8 +133,11 @@ async fn review(call: &Call, ctx: &Context, stack: Stack) -> Outcome<StackReview
     let (mut app, installation) = (ctx.app().await?, ctx.config().await?);
     settings_file::apply(&settings.spec, &mut app);
     let hosts = summary.hosts.iter().map(|public| host(public, &app, &installation)).collect();
-    let refusal = checked(call, ctx, settings).await.err().map(|failure| failure.into_problem());
-    Ok(StackReview { summary, hosts, settings: text, digest, refusal })
+    let (prediction, refusal) = match checked(call, ctx, settings).await {
+        Ok((_, prediction)) => (Some(prediction), None),
+        Err(failure) => (None, Some(failure.into_problem())),
+    };
+    Ok(StackReview { summary, hosts, settings: text, digest, refusal, prediction })
 }
 
 fn host(public: &PublicHost, app: &App, installation: &Config) -> StackHost {
@@ -164,7 +170,7 @@ async fn deploy(call: Call, body: StackDeployment) -> Outcome<Reported<Submitted
         return Err(failure.hint("nothing was deployed; review them again"));
     }
     // A deploy that would be refused sets no config var.
-    let deploy = checked(&call, &ctx, stack.settings).await?;
+    let (deploy, _) = checked(&call, &ctx, stack.settings).await?;
     if !variables.is_empty() {
         config::write(&ctx, &variables, None, body.note.clone()).await.map(drop)?;
     }
@@ -172,16 +178,17 @@ async fn deploy(call: Call, body: StackDeployment) -> Outcome<Reported<Submitted
     submit(&call, Order::Deploy(Box::new(Deploy { subject, ..deploy })), body.note).await
 }
 
-/// The deploy of these settings, after the checks that they would get if the caller had sent them.
-async fn checked(call: &Call, ctx: &Context, settings: Settings) -> Outcome<Deploy> {
+/// The deploy of these settings, after the checks that they would get if the caller had sent them, and what it
+/// would do.
+async fn checked(call: &Call, ctx: &Context, settings: Settings) -> Outcome<(Deploy, Prediction)> {
     let body = Deployment::new(&Deploy { settings: Some(settings), ..Deploy::default() }, None);
     let deploy = permitted(call, DeployQuery { settings_from_source: None }, body).await?;
     if deploy.source.is_some() {
         let failure = usage("there is no service that runs from an image");
         return Err(failure.hint("to build from source, run `bko-install app init` in the repository, and deploy that"));
     }
-    deploy.check(ctx).await?;
-    Ok(deploy)
+    let prediction = deploy.check(ctx).await?.prediction;
+    Ok((deploy, prediction))
 }
 
 impl Stack {

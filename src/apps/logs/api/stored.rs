@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::feed::{Feed, KEEP_ALIVE, feeding};
 use crate::api::stream::{Item, Line};
+use crate::logs::ops::logs::terms;
 use crate::ops::Event;
 use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, timestamp, usage};
 
@@ -30,7 +31,7 @@ const DEFAULT_LIMIT: u32 = 500;
 pub(crate) struct StoredLogSearch {
     /// Only those of a process type or add-on, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
     pub of: Option<String>,
-    /// Only those with all of these words, in any case.
+    /// Only those with all of these words and quoted phrases, in any case.
     pub q: Option<String>,
     /// Only those that contain this literal text, in any case. With `q`, it may have 256 characters.
     pub text: Option<String>,
@@ -71,7 +72,7 @@ fn stored_search(query: StoredLogSearch) -> Outcome<Search> {
     let time = |name, text| given(text).map(|text| parse_time(name, &text)).transpose();
     let of = given(query.of);
     let mut names = of.iter().flat_map(|of| of.splitn(2, '/')).map(str::to_owned);
-    let words = query.q.iter().flat_map(|words| words.split_whitespace()).map(str::to_owned);
+    let words = query.q.iter().flat_map(|words| terms(words)).map(str::to_owned);
     let search = Search {
         process: names.next(),
         pod: names.next(),
@@ -96,7 +97,16 @@ pub(crate) fn parse_time(name: &str, text: &str) -> Outcome<Timestamp> {
 fn time_before(text: &str, now: Timestamp) -> Option<Timestamp> {
     // The parser of durations would read `30M` as months.
     let duration = syntax::duration(text).filter(|_| !text.contains('M'));
-    duration.map_or_else(|| text.parse().ok(), |duration| now.checked_sub(duration).ok())
+    duration.map_or_else(|| with_numeric_zone(text).parse().ok(), |duration| now.checked_sub(duration).ok())
+}
+
+/// Rewrites a zone as the dashboard prints it, such as `UTC`, `UTC+1` or `UTC−3:30`, into that of RFC 3339.
+fn with_numeric_zone(text: &str) -> String {
+    let Some((time, offset)) = text.split_once(" UTC") else { return text.into() };
+    let mut letters = offset.chars();
+    let sign = letters.next().map_or('+', |sign| if sign == '−' { '-' } else { sign });
+    let (hours, minutes) = letters.as_str().split_once(':').unwrap_or((letters.as_str(), "00"));
+    format!("{time}{sign}{hours:0>2}:{minutes}")
 }
 
 /// The app's stored lines that match a search.
@@ -164,6 +174,10 @@ mod tests {
         let now: Timestamp = "2026-03-02T15:00:00Z".parse().unwrap();
         for text in ["2h", "1h 60m", "2026-03-02T13:00Z", "2026-03-02 14:00+01:00", "2026-03-02T13:00:00.000Z"] {
             assert_eq!(time_before(text, now).unwrap().to_string(), "2026-03-02T13:00:00Z", "{text}");
+        }
+        for text in ["13:00:00 UTC", "14:00:00 UTC+1", "18:30 UTC+5:30", "10:00:00 UTC−3", "03:00:00 UTC-10"] {
+            let time = time_before(&format!("2026-03-02 {text}"), now);
+            assert_eq!(time.unwrap().to_string(), "2026-03-02T13:00:00Z", "{text}");
         }
         for text in ["", "2", "-2h", "30M", "14:00", "2026-03-02", "2026-03-02T14:00", "yesterday", "99999999y"] {
             assert_eq!(time_before(text, now), None, "{text}");

@@ -45,7 +45,7 @@ pub(crate) struct BuildLogQuery {
 pub(crate) struct LogSearch {
     /// Only those of a process type, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
     pub of: Option<String>,
-    /// Only those with all of these words, in any case.
+    /// Only those with all of these words and quoted phrases, in any case.
     pub q: Option<String>,
     /// Also those to come.
     #[serde(default)]

@@ -201,7 +201,8 @@ fn describe(drain: &LogDrain, enabled: Option<bool>) -> Drain {
     // A status outlives the forwarder that wrote it.
     let (phase, (reason, message)) = match (enabled, is_seen(drain)) {
         (Some(false), _) => (None, ("NoForwarder", SWITCH_ON)),
-        (_, false) => (None, ("Waiting", unseen)),
+        (Some(true), false) => (None, ("Waiting", "waiting for the log forwarder to pick up this drain")),
+        (None, false) => (None, ("Waiting", unseen)),
         (_, true) => (status.phase.as_deref(), ready(&status.conditions)),
     };
     Drain {
@@ -251,5 +252,12 @@ mod tests {
         let (mut drain, _) = checked("syslog://a.example").unwrap();
         drain.status = Some(DrainStatus { phase: Some("Active".into()), ..DrainStatus::default() });
         assert_eq!([Some(true), Some(false)].map(|enabled| describe(&drain, enabled).phase), ["Active", "Pending"]);
+    }
+
+    #[test]
+    fn a_new_drain_does_not_doubt_a_forwarder_that_is_installed() {
+        let (drain, _) = checked("syslog://a.example").unwrap();
+        let names_the_value = |enabled| describe(&drain, enabled).message.contains("apps.drains.enabled");
+        assert_eq!([Some(true), Some(false), None].map(names_the_value), [false, true, true]);
     }
 }

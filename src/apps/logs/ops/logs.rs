@@ -21,7 +21,7 @@ use kube::api::LogParams;
 pub(crate) use self::listing::Listing;
 pub(crate) use self::merged::of_instances;
 pub(crate) use self::merged::{Entry, LogsQuery};
-pub(crate) use self::search::Search;
+pub(crate) use self::search::{Search, terms};
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, Reason, SILENCE_TIMEOUT, ask, because, instant};
 use crate::processes::ops::instances::{has_ended, state};
 use crate::projects::ops::inspect::no_build;
@@ -34,7 +34,9 @@ pub(crate) async fn of_build<F: Future<Output = Outcome>>(
     tail: Option<u32>,
     emit: impl Fn(String) -> F,
 ) -> Outcome {
-    ctx.app().await?;
+    if ctx.app().await?.erased_logs().contains(&number) {
+        return Err(because(Reason::NotFound, format!("an administrator has erased the log of build {number}")));
+    }
     let emit = |line: String| match line.starts_with(job::REPORT) {
         true => Either::Left(std::future::ready(Ok(()))),
         false => Either::Right(emit(line)),

@@ -67,7 +67,7 @@ impl From<&App> for Project {
 
 /// A project to make, or to mend.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct NewProject {
     /// Its name.
     #[schemars(pattern("^[a-z]([a-z0-9-]{0,28}[a-z0-9])?$"))]
@@ -75,6 +75,9 @@ pub(crate) struct NewProject {
     /// Whether it may take over the data that somebody else's destroyed app of this name has left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub inherit: bool,
+    /// Whether to refuse the name of an existing app, instead of repairing its project.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_new: bool,
 }
 
 /// How much of a project goes.

@@ -17,6 +17,7 @@ use crate::processes::ops::instances::{self, Instances};
 use crate::projects::api::bodies::{
     CreatedProject, Destruction, NewProject, Project, ReleaseDetail, RootConsent, RootEffect, Size,
 };
+use crate::projects::ops::grants::{self, Permissions};
 use crate::projects::ops::inspect::{self, Info};
 use crate::projects::ops::lifecycle::{self, Created};
 use crate::projects::ops::{claim, kept, rights, root};
@@ -42,6 +43,9 @@ pub(crate) const ALLOW_ROOT: Operation<(), RootConsent, RootEffect> =
     Operation::put("/api/projects/{project}/root", "allowRoot", PLATFORM_ADMIN)
         .summary("Allows or forbids a project's images to run as root.")
         .audited_as("Allow or forbid root");
+const GET_PERMISSIONS: Operation<(), (), Permissions> =
+    Operation::get("/api/projects/{project}/permissions", "getPermissions", VIEWER)
+        .summary("Returns whether a project may run as root, and its granted ports.");
 const LIST_PROCESSES: Operation<(), (), BTreeMap<String, ProcessStatus>> =
     Operation::get("/api/projects/{project}/processes", "listProcesses", VIEWER)
         .summary("Counts the instances of each process type.");
@@ -69,6 +73,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         GET_PROJECT.serve(info),
         DESTROY_PROJECT.serve(destroy),
         ALLOW_ROOT.serve(allow_root),
+        GET_PERMISSIONS.serve(permissions),
         LIST_PROCESSES.serve(processes),
         LIST_INSTANCES.serve(instances),
         LIST_BUILDS.serve(builds),
@@ -101,11 +106,22 @@ async fn create(call: Call, Wait { wait }: Wait, body: NewProject) -> Outcome<Re
             if !body.inherit {
                 kept::require_own(&ctx, caller).await?;
             }
-            lifecycle::create(&ctx, wait).await?
+            create_or_repair(&ctx, body.only_new, wait).await?
         }
-        None => lifecycle::create(&ctx, wait).await?,
+        None => create_or_repair(&ctx, body.only_new, wait).await?,
     };
     Ok(events.with(CreatedProject { project: body.name.clone(), created }))
+}
+
+/// With `only_new`, an existing app is refused instead of repaired.
+async fn create_or_repair(ctx: &Context, only_new: bool, wait: bool) -> Outcome<Created> {
+    let taken = || claim::taken(&ctx.name).hint("choose another name, or deploy from the page of the existing app");
+    if only_new && ctx.get::<App>(&ctx.name).await?.is_some() {
+        return Err(taken());
+    }
+    let created = lifecycle::create(ctx, wait).await?;
+    // Somebody else may have created it in the meantime.
+    if only_new && !created.is_new { Err(taken()) } else { Ok(created) }
 }
 
 /// For a creator, whom a success makes the project's admin. So it succeeds for a new project, and for no other.
@@ -153,6 +169,10 @@ async fn destroy(call: Call, asked: Destruction) -> Outcome<Reported<Destruction
 
 async fn allow_root(call: Call, body: RootConsent) -> Outcome<RootEffect> {
     Ok(RootEffect { effect: root::allow(&open(&call, drop).await?, body.allowed).await? })
+}
+
+async fn permissions(call: Call) -> Outcome<Permissions> {
+    grants::read(&open(&call, drop).await?).await
 }
 
 async fn processes(call: Call) -> Outcome<BTreeMap<String, ProcessStatus>> {
@@ -224,6 +244,10 @@ pub(crate) fn release_filter(call: &Call) -> impl Fn(Release) -> Release + Send 
     let sees_values = may_see_values(call);
     move |mut release: Release| {
         release.metadata.managed_fields = None;
+        // That record has the values of variables and build arguments, and the address of the archive.
+        if let Some(annotations) = &mut release.metadata.annotations {
+            annotations.remove(bko_apps_core::api::annotation::RELEASE_SETTINGS);
+        }
         if !sees_values {
             hide_values(&mut release.spec);
         }

@@ -2,17 +2,20 @@
 
 use bko_api::need::VIEWER;
 use bko_api::{Call, Endpoint, Operation, Reason};
+use bko_apps_core::rollback::previous;
 
-use crate::api::console::{context, snapshot, snapshot_with};
+use crate::api::console::{context, open, snapshot, snapshot_with};
 use crate::api::routes::number;
+use crate::data::ops::restore_points::Destination;
 use crate::deploy::ops::follow::Request;
 use crate::deploy::ops::rollback::undone;
 use crate::deploy::ops::variables;
 use crate::deploy::view::builds::Timeline;
-use crate::deploy::view::releases::{ReleaseChanges, RollbackQuery, rollback_target};
+use crate::deploy::view::releases::{ReleaseChanges, RollbackQuery};
 use crate::deploy::view::request::RequestState;
-use crate::ops::{Context, Outcome, because};
+use crate::ops::{Context, Outcome, because, usage};
 use crate::projects::ops::inspect::{no_build, no_release};
+use crate::projects::ops::snapshot::Snapshot;
 use crate::projects::view::overview::Overview;
 
 const GET_APP_OVERVIEW: Operation<(), (), Overview> =
@@ -27,7 +30,7 @@ const GET_BUILD_TIMELINE: Operation<(), (), Timeline> =
 const GET_RELEASE_CHANGES: Operation<(), (), ReleaseChanges> =
     Operation::get("/api/projects/{project}/releases/{release}/changes", "getReleaseChanges", VIEWER)
         .summary("Returns what a release changed.");
-const CHECK_ROLLBACK: Operation<RollbackQuery, (), ReleaseChanges> =
+pub(crate) const CHECK_ROLLBACK: Operation<RollbackQuery, (), ReleaseChanges> =
     Operation::get("/api/projects/{project}/rollback", "checkRollback", VIEWER)
         .summary("Returns what a rollback would change.");
 
@@ -74,14 +77,25 @@ async fn release(call: Call) -> Outcome<ReleaseChanges> {
     Ok(changes)
 }
 
-async fn rollback(call: Call, RollbackQuery { release }: RollbackQuery) -> Outcome<ReleaseChanges> {
-    let now = snapshot(&call).await?;
+async fn rollback(call: Call, query: RollbackQuery) -> Outcome<ReleaseChanges> {
+    let ctx = open(&call, drop).await?;
+    let now = Snapshot::of_releases(&ctx).await?;
+    let (number, images, data) = match query {
+        RollbackQuery { data_before: None, release, images } => {
+            let before = previous(&now.releases, now.status.live_release).map(|release| release.spec.number);
+            (release.or(before), images == Some(true), None)
+        }
+        RollbackQuery { data_before: Some(number), release: None, images: None } => {
+            let Destination { release, images, data, .. } = Destination::before(&now.app, &now.releases, number)?;
+            (Some(release), images, Some(data))
+        }
+        _ => return Err(usage("dataBefore: expected neither release nor images beside it")),
+    };
     let none = || because(Reason::NotFound, "no earlier release was live").hint("specify one of the retained releases");
-    let number = release.or_else(|| rollback_target(&now)).ok_or_else(none)?;
-    let (live, to) =
-        (now.release(now.status.live_release), now.release(Some(number)).ok_or_else(|| no_release(number))?);
-    let ctx = project(&call)?;
-    let mut changes = ReleaseChanges::new(live, to, variables::restored(&ctx, live, to).await?, &now);
+    let number = number.ok_or_else(none)?;
+    let to = now.release(Some(number)).ok_or_else(|| no_release(number))?;
+    let variables = variables::restored(&ctx, now.release(now.status.live_release), to).await?;
+    let mut changes = ReleaseChanges::of_rollback(to, images, data.as_ref(), variables, &now);
     changes.undone = undone(&ctx, &now.app, to).await?;
     Ok(changes)
 }

@@ -7,6 +7,7 @@ use bko_apps_core::api::{
     WAITING_FOR_ACCEPTANCE,
 };
 use bko_apps_core::claims::STOPPED_FOR_DISK;
+use bko_apps_core::history::History;
 use bko_apps_core::rehearsal_request::is_rehearsal_build;
 use bko_apps_core::validate;
 use bko_apps_data_core::rehearsal_report::verdict;
@@ -25,7 +26,7 @@ use crate::deploy::ops::follow::progress::activity;
 use crate::ops::{Outcome, ready};
 use crate::processes::cli::exits;
 use crate::projects::api::kept::LIST_KEPT_PROJECTS;
-use crate::projects::api::projects::{GET_BUILD, LIST_BUILDS, LIST_INSTANCES, LIST_PROJECTS};
+use crate::projects::api::projects::{GET_BUILD, LIST_BUILDS, LIST_INSTANCES, LIST_PROJECTS, LIST_RELEASES};
 use crate::projects::ops::inspect::{Info, scaling_warning, source_warning};
 use crate::projects::ops::kept::original_creation;
 use crate::rehearsals::api::GET_REHEARSAL;
@@ -94,6 +95,14 @@ pub(crate) fn process_image_names(release: &ReleaseSpec) -> Option<String> {
     (!lines.is_empty()).then(|| lines.join(&format!("\n{:11}", "")))
 }
 
+/// The process types that run the image of a later release than the target.
+fn kept_images(status: &AppStatus) -> Option<String> {
+    let kept = status.processes.iter().filter_map(|(name, process)| {
+        Some(format!("{name} runs the image of v{}, because it writes to a volume", process.kept_release?))
+    });
+    Some(Vec::from_iter(kept).join(&format!("\n{:11}", ""))).filter(|text| !text.is_empty())
+}
+
 /// A release's image in a few characters. The repository of a build is the platform's business.
 pub(crate) fn image_name(release: &ReleaseSpec) -> String {
     let reference = &release.app_image().reference;
@@ -134,6 +143,9 @@ pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         let mut json = json!({
             "desired": is.desired, "ready": is.ready, "updated": is.updated, "failing": is.failing, "reason": is.reason,
         });
+        if let Some(release) = is.kept_release {
+            json["keptRelease"] = json!(release);
+        }
         if let Some(schedule) = &is.schedule {
             (json["schedule"], json["failing"]) = (json!(schedule), json!(i32::from(schedule.failure().is_some())));
         }
@@ -166,6 +178,7 @@ pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
         ("Branch", status.connection.as_ref().filter(|it| it.message.is_some()).and_then(newest_commit)),
         ("Image", live.filter(|live| !live.spec.has_only_process_images()).map(|live| image_name(&live.spec))),
         ("Images", live.and_then(|live| process_image_names(&live.spec))),
+        ("Kept", kept_images(status)),
         ("Processes", has_instances.then(|| format!("{} ready", ready_counts(&status.processes)))),
         ("Schedules", (!schedules.is_empty()).then_some(schedules)),
         ("Hosts", (!troubles.is_empty()).then_some(troubles)),
@@ -195,7 +208,13 @@ fn autoscaled(processes: &[ProcessSettings]) -> Option<String> {
 
 pub(crate) async fn info(cli: &Cli) -> Outcome {
     let app = &cli.open().await?;
-    let info = app.info().await?;
+    let mut info = app.info().await?;
+    if kept_images(&info.status).is_some()
+        && let Some(live) = &mut info.live
+    {
+        let releases = app.call(LIST_RELEASES, &[]).send().await?;
+        live.spec = History::of(&info.status, &releases).running(live);
+    }
     let (mut json, mut text) = summary(app, &info);
     if warn_if_stale(app).await {
         json["stale"] = true.into();

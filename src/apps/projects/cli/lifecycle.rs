@@ -80,20 +80,30 @@ pub(crate) async fn create_if_missing(cli: &Cli, app: &Backend) -> Outcome {
 pub(crate) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {
     let app = &cli.open().await?;
     let (name, space) = (app.name(), app.namespace());
-    // Whoever may not read this list may still be allowed to destroy.
-    let remains = if args.delete_data { None } else { app.call(GET_REMAINS, &[]).send().await.ok() };
-    let Remains { stays, ends } = remains.unwrap_or_default();
-    let data = if args.delete_data { lost_data(app).await } else { String::new() };
-    let lost = format!("app {name} and its releases{data}");
-    delete_app(app, args.delete_data, || confirm("destroying an app", &lost, name, args.confirm.as_deref())).await?;
-    let mut json = json!({"app": name, "namespace": space, "dataDeleted": args.delete_data});
+    // Who destroyed the app before sees only a kept project. Whoever may read neither may still be allowed to destroy.
+    let remains = match app.kept().await.ok().and_then(|kept| kept.remains) {
+        Some(remains) => remains,
+        None => app.call(GET_REMAINS, &[]).send().await.unwrap_or_default(),
+    };
+    let Remains { stays, ends, destruction } = remains;
+    let choices = destruction.unwrap_or_default();
+    let consequences = if args.delete_data { choices.with_data } else { choices.plain };
+    let consent = || {
+        if args.confirm.is_none() {
+            cli.say(consequences.to_string().trim_start());
+        }
+        let lost = format!("app {name}{}", if args.delete_data { " with all its data" } else { "" });
+        confirm("destroying an app", &lost, name, args.confirm.as_deref())
+    };
+    delete_app(app, args.delete_data, consent).await?;
+    let mut json =
+        json!({"app": name, "namespace": space, "dataDeleted": args.delete_data, "consequences": consequences});
     let text = if args.delete_data {
-        format!("Destroyed app {name}. Namespace {space} is being deleted, with its volumes, add-ons and config vars.")
+        format!("Destroyed app {name}. Namespace {space} is being deleted.{consequences}")
     } else {
         json["remains"] = json!({"stays": stays, "ends": ends});
-        let parts = section("Removed with the app", &ends) + &section("Kept for the next app with this name", &stays);
         let advice = advice(name, app.kept().await.ok().as_slice());
-        format!("Destroyed app {name}. Its data is kept in namespace {space}.{parts}\n{advice}")
+        format!("Destroyed app {name}. Its data is kept in namespace {space}.{consequences}\n{advice}")
     };
     cli.show(&json, &text)
 }
@@ -115,19 +125,6 @@ async fn delete_app(app: &Backend, delete_data: bool, consent: impl FnOnce() -> 
         false => app.call(DESTROY_PROJECT, &[]).query(&Destruction { delete_data }),
     };
     app.reported(call).await.map(drop)
-}
-
-/// The end of the question that comes before `--delete-data`.
-async fn lost_data(app: &Backend) -> String {
-    // Who destroyed the app before may see its add-ons only as those of a kept project.
-    let addons = match app.kept().await.ok().and_then(|kept| kept.remains) {
-        Some(remains) => remains.addons(),
-        None => app.call(GET_REMAINS, &[]).send().await.unwrap_or_default().addons(),
-    };
-    if addons.is_empty() {
-        return ", with its volumes, add-ons and config vars".into();
-    }
-    format!(", with its volumes, its config vars and all data of {}", addons.join(", "))
 }
 
 pub(crate) async fn allow_root(cli: &Cli, revoke: bool) -> Outcome {

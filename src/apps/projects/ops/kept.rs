@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use self::parts::Found;
-pub(crate) use self::parts::{ProjectPart, Remains};
+pub(crate) use self::parts::{ORPHANED_BACKUPS, ProjectPart, Remains};
 use self::record::{DESTROYED, Protection, Record};
 use super::inspect;
 use super::lifecycle::{self, patch_namespace};
@@ -137,12 +137,12 @@ pub(crate) fn not_kept(name: &str) -> Failure {
 pub(crate) async fn remains(ctx: &Context, _caller: Option<&Caller>) -> Outcome<Remains> {
     let namespace = lifecycle::existing_namespace(ctx).await?;
     let Some(app) = ctx.get::<App>(&ctx.name).await? else {
-        return Ok(Estate::read(ctx, namespace, &ctx.config().await?).await?.found.remains());
+        return Ok(Estate::read(ctx, namespace, &ctx.config().await?).await?.found.remains().with_destruction());
     };
     let protection = Protection::of(&app, ctx.config().await.ok().as_ref());
     let (found, (access, exposure)) = (contents::find(ctx, &namespace).await?, protection.words());
     let domains = app.spec.domains;
-    Ok(Found { has_app: true, has_id: true, access, exposure, domains, ..found }.remains())
+    Ok(Found { has_app: true, has_id: true, access, exposure, domains, ..found }.remains().with_destruction())
 }
 
 /// Whether `create` or `destroy` has noted an App there.
@@ -195,7 +195,7 @@ pub(crate) async fn require_own(ctx: &Context, caller: &Caller) -> Outcome {
     let (name, parts) = (&ctx.name, Vec::from_iter(found.remains().stays.iter().map(ToString::to_string)).join("; "));
     Err(refused(format!("an earlier app \"{name}\"{by} left data that a new app would inherit: {parts}")).hint(
         format!(
-            "to inherit that data, pass --inherit, or `inherit` in the API; to start empty, choose another name or \
+            "to inherit that data, pass --inherit, or `inherit` in the API; to start empty, choose another name, or \
              run `bko-install app destroy -a {name} --delete-data` first"
         ),
     ))

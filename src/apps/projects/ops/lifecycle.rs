@@ -6,11 +6,12 @@ use bko_api::{Caller, Reason, Right};
 use bko_apps_core::api::{Access, App, AppSpec, label};
 use bko_apps_core::config::{Config, RoutingMode};
 use bko_apps_core::{edge, project, root};
+use bko_apps_data_core::dump::SEED_SECRET;
 use bko_apps_data_core::names::MANAGED_BY;
 use bko_base::names::INSTALLER_MANAGER;
 use bko_base::object::{Live, ObjectId};
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
@@ -242,8 +243,12 @@ pub async fn destroy(ctx: &Context, caller: Option<&Caller>, delete_data: bool) 
     }
     if delete_data {
         deletion::purge_buckets(ctx).await?;
+        let had_backup_key = matches!(ctx.get::<Secret>(SEED_SECRET).await, Ok(Some(_)));
         let namespaces = Api::<Namespace>::all(ctx.client.clone());
         ask(format!("delete namespace {space}"), namespaces.delete(space, &DeleteParams::background())).await?;
+        if had_backup_key {
+            ctx.warn(kept::ORPHANED_BACKUPS.into());
+        }
     }
     Ok(())
 }

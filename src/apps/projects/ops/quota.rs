@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::label;
-use bko_apps_core::quantity::millis;
+use bko_apps_core::quantity::{self, millis};
 use bko_base::json::to_value;
 use bko_base::value::did_you_mean;
 use bko_workload::parts;
@@ -91,17 +91,25 @@ impl QuotaChange {
         }
         for (resource, amount) in self.set {
             check_resource(&resource)?;
-            // Only a core has thousandths. Elsewhere `512m` is a mistaken `512Mi`.
-            if !millis(&amount).is_some_and(|millis| resource.ends_with("cpu") || millis % 1000 == 0) {
-                let want = "expected an amount, such as 500m of CPU, 8Gi of memory or 20 pods";
-                return Err(usage(format!("{resource:?}: {want}, found {amount:?}")));
-            }
+            check_amount(&resource, &amount).map_err(|fault| usage(format!("{resource:?}: {fault}")))?;
             limits.insert(resource, amount);
         }
         if limits.len() > MOST_LIMITS {
             return Err(usage(format!("a quota can have at most {MOST_LIMITS} limits")));
         }
         Ok(limits)
+    }
+}
+
+/// Zero is valid for every resource, and forbids its use.
+fn check_amount(resource: &str, amount: &str) -> Result<(), String> {
+    let is_bytes = (resource.ends_with("memory") || resource.ends_with("storage")) && !resource.starts_with("count/");
+    match millis(amount) {
+        Some(0) => Ok(()),
+        _ if is_bytes => quantity::bytes(amount, quantity::MI).map(drop),
+        // Only a core has thousandths.
+        Some(millis) if resource.ends_with("cpu") || millis % 1000 == 0 => Ok(()),
+        _ => Err(format!("expected an amount, such as 500m of CPU or 20 pods, found {amount:?}")),
     }
 }
 
@@ -191,7 +199,9 @@ mod tests {
         for (change, want) in [
             (json!({}), "no limit was specified"),
             (json!({"unset": ["pod"]}), "no limit for \"pod\""),
-            (json!({"set": {"limits.memory": "512m"}}), "expected an amount"),
+            (json!({"set": {"limits.memory": "512m"}}), "expected a number with the unit"),
+            (json!({"set": {"requests.memory": "8"}}), "expected a number with the unit"),
+            (json!({"set": {"requests.storage": "5GB"}}), "expected a number with the unit"),
             (json!({"set": {"memroy": "4Gi"}}), "is not a known resource; did you mean \"memory\"?"),
             (json!({"set": {"pods": "many"}}), "expected an amount"),
             (json!({"set": {"pods": "1".repeat(254)}}), "253 characters"),

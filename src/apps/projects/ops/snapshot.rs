@@ -71,6 +71,13 @@ impl Snapshot {
         Ok(Self { app, status, releases, builds, rehearsals, instances, volumes, cause, output, has_exit_logs })
     }
 
+    /// Only the App and its releases, as they are now.
+    pub(crate) async fn of_releases(ctx: &Context) -> Outcome<Self> {
+        let (app, mut releases) = (ctx.app().await?, ctx.list::<Release>("").await?);
+        releases.sort_by_key(|release| Reverse(release.spec.number));
+        Ok(Self { status: app.status.clone().unwrap_or_default(), app, releases, ..Self::default() })
+    }
+
     pub(crate) fn release(&self, number: Option<u32>) -> Option<&Release> {
         self.releases.iter().find(|release| Some(release.spec.number) == number)
     }

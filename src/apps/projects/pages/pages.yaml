@@ -26,6 +26,7 @@
   reads:
     controller: {operation: getControllerState, optional: true}
     app: getAppOverview
+    permissions: {operation: getPermissions, when: app.ports}
     resources: {operation: listResources, optional: true, once: true}
     site: {operation: getConfig, when: not app.isDeployed}
   live: {every: 2s}
@@ -42,6 +43,8 @@
 - path: /apps/{project}/members/add
   template: member-add.html
   action:
+    requires:
+      choose a role: form.role
     call:
       operation: addMember
       body:
@@ -62,7 +65,7 @@
   template: audit.html
   reads:
     app: getAppOverview
-    trail: {operation: listProjectAudit, query: [actor, action, outcome, after]}
+    trail: {operation: listProjectAudit, query: [actor, action, outcome, tokenId, after]}
 
 # `listProjects` is answered from the console's watch, so its interval does not decide the load on the API server.
 - path: /apps
@@ -82,14 +85,13 @@
   reads:
     kept: {operation: getKeptProject, path: {project: query.name}, when: query.name, optional: true}
   action:
-    call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
+    call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined, onlyNew: true}}
     then: >-
-      none if answer.inherited or answer.events|selectattr('warning')|list
+      none if answer.inherited
       else url('/apps', answer.project, 'stack', template=query.template) if query.template
       else url('/apps', answer.project, 'compose') if query.from == 'compose'
       else url('/apps', answer.project, 'deploy', from='image') if query.from == 'image'
-      else url('/apps', answer.project, 'connect', new='true') if answer.isNew
-      else url('/apps', answer.project)
+      else url('/apps', answer.project, 'connect', new='true')
 
 - path: /apps/{project}/quota
   template: quota.html
@@ -119,3 +121,17 @@
   action:
     call: {operation: resetQuota}
     then: url('/apps', path.project, 'quota')
+
+- path: /apps/{project}/permissions
+  template: permissions.html
+  reads: {app: getAppOverview, permissions: getPermissions}
+
+# Overview shows how a deploy that needed root continues.
+- path: /apps/{project}/permissions/root
+  template: root.html
+  reads: {app: getAppOverview, permissions: getPermissions}
+  action:
+    call: {operation: allowRoot, body: {allowed: form.allowed == 'true'}}
+    then: >-
+      url('/apps', path.project) if form.allowed == 'true' and (app.cause or answer.effect == 'deployResumes')
+      else url('/apps', path.project, 'permissions', effect=answer.effect)

@@ -1,12 +1,16 @@
 //! An app at a glance. Pure.
 
 use bko_apps_core::api::{
-    Access, AppPhase, Autoscale, Git, InstanceExit, PathStatus, Process, ScheduleStatus, VolumePhase,
+    Access, AppPhase, Autoscale, Git, InstanceExit, PathStatus, Process, PublicPortStatus, ScheduleStatus, VolumePhase,
+    WAITING_FOR_ACCEPTANCE,
 };
-use bko_apps_core::preview;
+use bko_apps_core::attempt::{self, Attempt, Retry};
+use bko_apps_core::reconcile::unshared_volume;
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate::RELEASE;
+use bko_apps_core::{image_copy, prediction, preview};
 use bko_base::printable::printable;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -40,6 +44,9 @@ pub(crate) struct Overview {
     /// The paths of its hosts that lead to other processes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     paths: Vec<PathStatus>,
+    /// The public TCP and UDP ports that its processes ask for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<PublicPortStatus>,
     maintenance: bool,
     /// The project whose pull request it shows, if it is a preview.
     preview_of: Option<String>,
@@ -61,11 +68,24 @@ pub(crate) struct Overview {
     is_under_way: bool,
     /// Whether a restart would run the live release, and no later one that has failed.
     can_restart: bool,
+    /// The change that `retry` makes again. The app's settings do not have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_change: Option<FailedChange>,
+    /// The release that the next one starts from.
+    base_release: Option<u32>,
+    /// Whether the app's settings have returned to those of that release, after a failure or a rollback.
+    has_returned: bool,
+    /// What the rollout of the next release does, and what returns if it fails.
+    rollout: String,
+    /// Whether a new config var goes live ahead of the change that is held or has failed.
+    config_goes_first: bool,
     /// Whether another try has to build or resolve the image again, since no release has failed.
     needs_rebuild: bool,
     /// The release that undoes the last change.
     rollback_to: Option<u32>,
     processes: Vec<ProcessSummary>,
+    /// The process types that have kept the image of a release that did not go live, because they write to a volume.
+    kept_images: Vec<KeptImage>,
     instances: Vec<Instance>,
     /// The last unexpected exits of instances, also of earlier releases, the newest first.
     exits: Vec<InstanceExit>,
@@ -83,6 +103,30 @@ pub(crate) struct Overview {
     /// What its latest release would lose or ignore: files outside of a volume, variables of `env` that an add-on hides,
     /// and an `autoscale` that has no effect. During a rollout, also a port that its instances do not open.
     warnings: Vec<String>,
+}
+
+/// A change that has failed, was refused or was cancelled.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct FailedChange {
+    subject: Option<String>,
+    actor: Option<String>,
+    reason: String,
+    message: String,
+    /// Whether a retry builds or resolves its image again.
+    is_deploy: bool,
+    /// What the rollout of a retry does, and what returns if it fails.
+    rollout: String,
+}
+
+impl FailedChange {
+    fn of(now: &Snapshot) -> Option<Self> {
+        let attempt = Attempt::of(&now.app)?;
+        let settings = attempt.settings(&now.app).map_or_else(|| now.app.spec.clone(), |settings| settings.spec);
+        let rollout = prediction::rollout(&now.status, &now.releases, &settings);
+        let Attempt { subject, actor, reason, message, retry, .. } = attempt;
+        Some(Self { subject, actor, reason, message, is_deploy: retry == Retry::Deploy, rollout })
+    }
 }
 
 /// A process type of the release that runs or rolls out.
@@ -103,6 +147,8 @@ struct ProcessSummary {
     size: Option<String>,
     /// Whether it names no size, and so reserves only a part of `size`.
     has_default_size: bool,
+    /// The memory that one instance may use.
+    memory_limit: Option<IntOrString>,
     desired: i32,
     ready: i32,
     /// How many of the release that rolls out are ready.
@@ -115,6 +161,20 @@ struct ProcessSummary {
     autoscale: Option<Autoscale>,
     /// Whether `scale` can set its instances.
     can_scale: bool,
+    /// The volume that limits it to one instance.
+    unshared_volume: Option<String>,
+}
+
+/// A process type that runs a newer image than the live release has.
+#[derive(Debug, Serialize, JsonSchema)]
+struct KeptImage {
+    process: String,
+    /// The image that it runs, as it is written.
+    image: String,
+    /// The release that has brought it.
+    release: u32,
+    /// The image of the live release.
+    older: String,
 }
 
 /// A volume of an app.
@@ -132,7 +192,9 @@ struct VolumeSummary {
 impl From<&Snapshot> for Overview {
     fn from(now: &Snapshot) -> Self {
         let (spec, status) = (&now.app.spec, &now.status);
-        let latest = now.release(status.latest_release).filter(|_| status.latest_release != status.live_release);
+        let both = now.release(status.live_release).zip(now.release(status.base_release()));
+        let is_pending = both.is_some_and(|(live, base)| attempt::is_pending(&live.spec, &base.spec));
+        let is_stuck = status.phase == Some(AppPhase::Failed) || ready(&status.conditions).0 == WAITING_FOR_ACCEPTANCE;
         let has_failed_release = now.cause.is_some() && status.subject.as_ref().is_some_and(|it| it.release.is_some());
         let mut warnings = crate::deploy::ops::unsaved::of_app(&now.app, now.release(status.latest_release));
         warnings.extend(scaling_warning(status));
@@ -147,6 +209,7 @@ impl From<&Snapshot> for Overview {
             access: spec.access.unwrap_or_default(),
             domains: spec.domains.clone(),
             paths: status.paths.clone(),
+            ports: status.ports.clone(),
             maintenance: spec.maintenance,
             preview_of: preview::parent(&now.app.metadata).map(str::to_owned),
             is_deployed: spec.image.is_some() || spec.source.is_some() || spec.is_imageless(),
@@ -157,11 +220,17 @@ impl From<&Snapshot> for Overview {
             settings_from_source: Following::of(&now.app).is_some(),
             live: now.release(status.live_release).map(|live| ReleaseSummary::of(live, now)),
             is_under_way: now.is_under_way(),
-            can_restart: status.live_release.is_some() && latest.is_none(),
+            can_restart: both.is_some() && !is_pending,
+            failed_change: FailedChange::of(now),
+            base_release: status.base_release(),
+            has_returned: status.returned_to.is_some(),
+            rollout: prediction::rollout(status, &now.releases, spec),
+            config_goes_first: is_pending && is_stuck && status.target_release == status.live_release,
             needs_rebuild: !has_failed_release,
             rollback_to: rollback_target(now),
             processes: processes(now),
-            instances: now.instances.clone(),
+            kept_images: kept_images(now),
+            instances: now.instances.iter().map(|one| with_release(one, now)).collect(),
             exits: status.exits.clone(),
             has_exit_logs: now.has_exit_logs,
             volumes: volumes(now),
@@ -189,11 +258,33 @@ fn has_default_size(now: &Snapshot, release: &bko_apps_core::api::Release, name:
         && resources.is_some_and(|resources| resources.requests != resources.limits)
 }
 
+/// An instance with its own image outlasts releases, so its pod names none. It belongs to the release that rolls out if
+/// it was created for that one, and otherwise to the live release. Both must have its image.
+fn with_release(instance: &Instance, now: &Snapshot) -> Instance {
+    let digest = instance.image.as_deref().and_then(image_copy::digest);
+    let target =
+        now.release(now.status.target_release).filter(|target| target.creation_timestamp() <= instance.created_at);
+    let running = target.into_iter().chain(now.release(now.status.live_release)).find(|release| {
+        digest.is_some() && image_copy::digest(&release.spec.image_of(&instance.process).reference) == digest
+    });
+    Instance { release: instance.release.or(running.map(|release| release.spec.number)), ..instance.clone() }
+}
+
+fn kept_images(now: &Snapshot) -> Vec<KeptImage> {
+    let kept = now.status.processes.iter().filter_map(|(name, process)| {
+        let newer = now.release(process.kept_release).filter(|newer| !newer.phase().is_under_way())?;
+        let (image, older) = (newer.image_name(name), now.release(now.status.live_release)?.image_name(name));
+        Some(KeptImage { process: name.clone(), image, release: newer.spec.number, older })
+    });
+    kept.collect()
+}
+
 fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
     let status = &now.status;
     let Some(release) = now.release(status.target_release.or(status.live_release)) else { return Vec::new() };
     let one = |(name, process): (&String, &Process)| {
         let counts = status.processes.get(name).cloned().unwrap_or_default();
+        let process = now.release(counts.kept_release).and_then(|it| it.spec.processes.get(name)).unwrap_or(process);
         let autoscale = now.app.spec.processes.get(name).and_then(|asked| asked.autoscale.clone());
         ProcessSummary {
             name: name.clone(),
@@ -203,6 +294,8 @@ fn processes(now: &Snapshot) -> Vec<ProcessSummary> {
             once: process.once,
             size: process.size.clone(),
             has_default_size: has_default_size(now, release, name),
+            memory_limit: process.resources.as_ref().and_then(|resources| resources.limits.get("memory")).cloned(),
+            unshared_volume: unshared_volume(process, &now.volumes).map(str::to_owned),
             desired: counts.desired,
             ready: counts.ready,
             updated: counts.updated,
@@ -247,7 +340,7 @@ mod tests {
     #[test]
     fn a_failed_release_is_tried_again_as_it_is_and_a_failed_build_is_built_again() {
         let after = |latest: u32, subject: serde_json::Value| {
-            let releases = json!([{"spec": {"number": 2}}, {"spec": {"number": 1}}]);
+            let releases = json!([{"spec": {"number": 2, "processes": {"worker": {}}}}, {"spec": {"number": 1}}]);
             let mut now = snapshot(
                 json!({"status": {"liveRelease": 1, "latestRelease": latest, "subject": subject}, "releases": releases}),
             );
@@ -266,6 +359,56 @@ mod tests {
             let one = json!({"type": "Autoscaling", "status": status, "reason": "R", "message": "why", "lastTransitionTime": at});
             assert_eq!(json!(Overview::from(&snapshot(json!({"status": {"conditions": [one]}}))).warnings), want);
         }
+    }
+
+    #[test]
+    fn a_process_with_its_own_image_has_a_release_a_size_and_the_limit_of_its_volume() {
+        let image = |digit: &str| format!("hub.example/db@sha256:{}", digit.repeat(64));
+        let (resources, volumes) = (json!({"limits": {"memory": "2Gi"}}), json!([{"name": "data", "path": "/data"}]));
+        let processes = json!({"db": {"image": "hub.example/db:1", "resources": resources, "volumes": volumes}});
+        let resolved = json!({"db": {"pinned": {"image": {"reference": image("1")}}}});
+        let mut now = snapshot(json!({
+            "status": {"liveRelease": 2},
+            "releases": [{"spec": {"number": 2, "processes": processes, "resolved": resolved}}],
+        }));
+        let instance = |digit: &str| {
+            let fields = json!({
+                "instance": "db.1", "process": "db", "image": image(digit), "state": "Running", "ready": true,
+                "restarts": 0, "pod": "shop-db", "hasEnded": false,
+            });
+            bko_base::json::from_value::<Instance>(&fields).unwrap()
+        };
+        now.instances = vec![instance("1"), instance("2")];
+        let app = Overview::from(&now);
+        assert_eq!(Vec::from_iter(app.instances.iter().map(|one| one.release)), [Some(2), None]);
+        let db = json!(app.processes[0]);
+        assert_eq!([&db["memoryLimit"], &db["unsharedVolume"]], ["2Gi", "data"]);
+    }
+
+    #[test]
+    fn a_process_shows_the_image_that_it_has_kept_from_a_failed_release() {
+        let release = |number: u32, phase: &str| {
+            let processes = json!({"db": {"image": format!("db:{number}")}});
+            json!({"spec": {"number": number, "processes": processes}, "status": {"phase": phase}})
+        };
+        let app = json!(Overview::from(&snapshot(json!({
+            "status": {"liveRelease": 1, "targetRelease": 1, "processes": {"db": {"keptRelease": 2}}},
+            "releases": [release(2, "RolledBack"), release(1, "Live")],
+        }))));
+        assert_eq!(app["processes"][0]["image"], "db:2");
+        assert_eq!(app["keptImages"], json!([{"process": "db", "image": "db:2", "release": 2, "older": "db:1"}]));
+    }
+
+    #[test]
+    fn it_says_what_a_failed_rollout_would_leave() {
+        let told = |rollout: serde_json::Value| {
+            let releases = json!([{"spec": {"number": 1}}]);
+            let now =
+                snapshot(json!({"spec": {"rollout": rollout}, "status": {"liveRelease": 1}, "releases": releases}));
+            Overview::from(&now).rollout
+        };
+        assert!(told(json!({})).ends_with("the app returns to v1."));
+        assert!(told(json!({"onFailure": "hold"})).contains("they stay as they are"));
     }
 
     #[test]

@@ -85,8 +85,8 @@ fn advice(reason: &str) -> Option<&'static str> {
         "SwitchRefused" => {
             "in shpyrd.yaml, name the add-ons and volumes that the app uses now, or deploy with `--switch-to NAME`"
         }
-        WAITING_FOR_ACCEPTANCE => "read the rehearsal's report, and then accept it or discard the change",
-        "Cancelled" => "the cancelled change is still in the app's settings; try again, or discard it",
+        WAITING_FOR_ACCEPTANCE => "read the rehearsal's report, and then accept it or cancel the change",
+        "Cancelled" => "try the change again, or deploy another version",
         _ => return None,
     })
 }

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::api::Backend;
 use crate::cli::session::Cli;
-use crate::deploy::cli::deploy::{self, SourceArgs};
+use crate::deploy::cli::deploy::{self, Purpose, SourceArgs};
 use crate::deploy::cli::follow::Live;
 use crate::deploy::ops::cause::Cause;
 use crate::deploy::ops::follow::progress::{capitalised, stage_of};
@@ -85,7 +85,7 @@ struct FailureOutput {
 
 /// Sends the request, and follows it to its verdict. Ctrl-C stops the output, and the rehearsal continues.
 pub(crate) async fn run(cli: &Cli, args: RehearseArgs) -> Outcome {
-    let (app, deploy) = deploy::prepare(cli, &args.source, Some(true), true).await?;
+    let (app, deploy) = deploy::prepare(cli, &args.source, Some(true), Purpose::Rehearsal).await?;
     let (request, name) = (app.rehearse(&deploy).await?, app.name());
     let advice = format!("`bko-install app rehearsals -a {name}` lists the rehearsal once its image is built");
     let receipt = Receipt { app: name, request: &request };

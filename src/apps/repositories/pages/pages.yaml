@@ -45,8 +45,7 @@
         previews: (form.previews is defined) if form.hasPreviews else none
         deploy: form.deploy is defined
     then: >-
-      none if answer.events|selectattr('warning')|list
-      else url('/apps', path.project, 'changes', answer.submitted.handle) if answer.submitted
+      url('/apps', path.project, 'changes', answer.submitted.handle) if answer.submitted
       else url('/apps', path.project, 'pipeline')
 
 - path: /apps/{project}/disconnect
@@ -54,4 +53,4 @@
   reads: {app: getAppOverview, repository: getConnection}
   action:
     call: {operation: disconnect}
-    then: none if answer.events|selectattr('warning')|list else url('/apps', path.project, 'pipeline')
+    then: url('/apps', path.project, 'pipeline')

@@ -35,6 +35,7 @@
   template: access.html
   reads:
     app: getAppOverview
+    reach: getExposure
     members: {operation: listMembers, query: {limit: 1000, after: query.after}, optional: true}
 
 - path: /apps/{project}/access/{access}
@@ -60,3 +61,24 @@
           cdn: form.cdn == 'on'
           requestHeaders: form.requestHeaders == 'always' if form.requestHeaders else none
     then: url('/apps', path.project, 'settings')
+
+- path: /apps/{project}/exposure/{exposure}
+  template: exposure-set.html
+  reads: {app: getAppOverview}
+  action:
+    call: {operation: setExposure, query: {wait: true}, body: {exposure: path.exposure}}
+    then: url('/apps', path.project, 'access')
+
+- path: /apps/{project}/ports/grant
+  template: port-grant.html
+  reads: {app: getAppOverview}
+  action:
+    call: {operation: grantPort, body: {port: form.port|trim}}
+    then: url('/apps', path.project, 'permissions')
+
+- path: /apps/{project}/ports/revoke
+  template: port-revoke.html
+  reads: {app: getAppOverview, permissions: getPermissions}
+  action:
+    call: {operation: revokePort, body: {port: query.port}}
+    then: url('/apps', path.project, 'permissions')

@@ -2,6 +2,8 @@
 
 mod edit;
 
+use std::collections::BTreeMap;
+
 use bko_apps_core::api::{App, AppSpec, BuildSettings, EdgeSettings, Process, Rollout, Variable, annotation};
 use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate;
@@ -75,27 +77,37 @@ pub(crate) async fn settings(ctx: &Context) -> Outcome<AppSettings> {
     Ok(AppSettings { version, owner, processes, env, build, rollout, allow, edge })
 }
 
-/// Changes a type, or with a command adds it.
+/// Changes a type, or with a command or an image adds it.
 pub(crate) async fn change(ctx: &Context, name: &str, change: ProcessChange) -> Outcome<Submitted> {
     let has_command = change.command.as_ref().is_some_and(|line| !line.trim().is_empty());
-    if !has_command {
+    if change.names_image() {
+        // A deploy reviews a new image, and backs up the data that it could change.
+        if process_types(ctx, &ctx.app().await?).await?.contains(name) {
+            let failure = usage(format!("image: process type \"{name}\" exists, and only a new one can get an image"));
+            return Err(failure.hint("deploy the app to change the image of a process"));
+        }
+    } else if !has_command {
         require(ctx, name).await?;
     }
     if let Some(mount) = &change.mount {
-        volumes::get(ctx, &mount.name).await?;
+        volumes::check_mount(ctx, name, mount, change.unmount.as_deref()).await?;
     }
     if let Some(size) = &change.size {
         let config = ctx.config().await?;
         super::fit::check_processes(ctx, &[(name.to_owned(), size.clone())], &config).await?;
     }
     let (note, sets_size) = (change.note.clone(), change.size.is_some());
-    submit(ctx, name, sets_size, note, move |process| change.apply(process)).await
+    let edit = move |process: &mut Process, others: &BTreeMap<String, Process>| {
+        change.apply_image(process, others)?;
+        change.apply(process)
+    };
+    submit(ctx, name, sets_size, note, edit).await
 }
 
 /// Drops all settings of a type. One that the image does not have ends with that.
 pub(crate) async fn reset(ctx: &Context, name: &str) -> Outcome<Submitted> {
     require(ctx, name).await?;
-    let edit = |process: &mut Process| {
+    let edit = |process: &mut Process, _: &BTreeMap<String, Process>| {
         *process = Process::default();
         Ok(())
     };
@@ -116,7 +128,7 @@ async fn submit(
     name: &str,
     sets_size: bool,
     note: Option<String>,
-    edit: impl Fn(&mut Process) -> Result<(), String> + Send + Sync + 'static,
+    edit: impl Fn(&mut Process, &BTreeMap<String, Process>) -> Result<(), String> + Send + Sync + 'static,
 ) -> Outcome<Submitted> {
     validate::process_type(name).map_err(usage)?;
     let (config, name) = (ctx.config().await?, name.to_owned());
@@ -124,7 +136,7 @@ async fn submit(
     let goal = Goal::stamped(annotation::RESIZED_AT, format!("{}@", if sets_size { name.as_str() } else { "" }));
     let change = Change::new(goal, move |app| {
         let mut process = app.spec.processes.remove(&name).unwrap_or_default();
-        edit(&mut process).map_err(usage)?;
+        edit(&mut process, &app.spec.processes).map_err(usage)?;
         // An entry without settings would still ask the image for this type.
         app.spec.processes.extend((process != Process::default()).then(|| (name.clone(), process)));
         app.annotations_mut().insert(annotation::SUBJECT.into(), format!("Settings of {name}"));

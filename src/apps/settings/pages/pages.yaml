@@ -2,7 +2,6 @@
   template: config.html
   reads: {app: getAppOverview, vars: listConfigVars}
 
-# Warnings keep the browser here, so that they are read.
 - path: /apps/{project}/config/set
   template: config-set.html
   reads: {app: getAppOverview, vars: listConfigVars}
@@ -10,9 +9,7 @@
     requires:
       give a name and a value: form.name and form.value is defined
     call: {operation: changeConfigVars, body: {set: "{form.name|trim: form.value}"}}
-    then: >-
-      none if answer.events|selectattr('warning')|list
-      else url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')
+    then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')
 
 - path: /apps/{project}/config/unset
   template: config-unset.html
@@ -34,12 +31,14 @@
   reads: {app: getAppOverview, settings: getAppSettings, sizes: listSizes}
   action:
     requires:
-      give a name and a command: (form.name or '')|trim and (form.command or '')|trim
+      give a name and a command: (form.name or '')|trim and ((form.command or '')|trim or (form.image or '')|trim)
       the app has a process type of this name already: not settings.processes|selectattr('name', 'eq', (form.name or '')|trim)|list
     call:
       operation: changeProcess
       path: {process: form.name|trim}
       body:
+        image: (form.image or '')|trim or none
+        imageOf: none if (form.image or '')|trim else form.imageOf or none
         command: form.command
         size: form.size
         schedule: form.schedule
@@ -141,10 +140,9 @@
     call: {operation: changeEnv, body: {unset: [query.name], forBuild: query.of == 'build'}}
     then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed and not (query.of == 'build' and (app.image or app.isImageless)) else url('/apps', path.project, 'settings')
 
-# Warnings keep the browser here, so that they are read.
 - path: /apps/{project}/config/paste
   template: config-paste.html
   reads: {app: getAppOverview, vars: listConfigVars}
   action:
     call: {operation: importConfigVars, body: {dotenv: form.dotenv}}
-    then: none if answer.warnings else url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')
+    then: url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'config')

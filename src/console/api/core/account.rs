@@ -35,6 +35,12 @@ pub struct OpenSession {
     pub id: String,
     /// What has signed in.
     pub kind: SignInKind,
+    /// The browser and its system, or the command line's machine, as the client has claimed them. It may be empty.
+    #[serde(default)]
+    pub device: String,
+    /// The address that it has signed in from. It may be empty.
+    #[serde(default)]
+    pub source: String,
     /// Whether it is the one that asks.
     pub is_current: bool,
     /// The hosts of the apps that this browser has signed in to. They end with it.

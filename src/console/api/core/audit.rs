@@ -33,6 +33,12 @@ pub struct AuditEvent {
     pub source: String,
     /// `ok`, or the reason of the error, such as `Forbidden`.
     pub outcome: String,
+    /// The uuid of the person's token that was used.
+    #[serde(default, rename = "tokenId")]
+    pub token_id: String,
+    /// That token's name.
+    #[serde(default, rename = "tokenName")]
+    pub token_name: String,
 }
 
 /// An event in its place in the trail.
@@ -65,6 +71,9 @@ pub struct AuditQuery {
     /// Only those with this outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<String>,
+    /// Only those of the token with this uuid.
+    #[serde(default, rename = "tokenId", skip_serializing_if = "Option::is_none")]
+    pub token_id: Option<String>,
     /// Only those from this time on, in RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
@@ -96,17 +105,23 @@ impl AuditEntry {
     pub fn after(sequence: i64, hash: &str, event: &AuditEvent) -> Self {
         let [actor, credential, action, object, project, source, outcome] =
             event.texts().map(|text| printable::line(text, LONGEST_FIELD));
+        let [token_id, token_name] = [&event.token_id, &event.token_name].map(|it| printable::line(it, LONGEST_FIELD));
         // The database keeps no nanoseconds.
         let time = Timestamp::from_microsecond(event.time.as_microsecond()).unwrap_or_default();
-        let event = AuditEvent { time, actor, credential, action, object, project, source, outcome };
+        let event =
+            AuditEvent { time, actor, credential, action, object, project, source, outcome, token_id, token_name };
         let entry = Self { sequence: sequence + 1, event, previous: hash.to_owned(), hash: String::new() };
         Self { hash: entry.digest(), ..entry }
     }
 
-    /// Stored trails depend on this form.
+    /// Stored trails depend on this form. An entry without a token has no lines for one, as in earlier releases.
     fn digest(&self) -> String {
         let start = format!("{}\n{}\n{}", self.previous, self.sequence, self.event.time.as_microsecond());
-        hex::encode(Sha256::digest(format!("{start}\n{}\n", self.event.texts().join("\n"))))
+        let token = match (self.event.token_id.as_str(), self.event.token_name.as_str()) {
+            ("", "") => String::new(),
+            (id, name) => format!("{id}\n{name}\n"),
+        };
+        hex::encode(Sha256::digest(format!("{start}\n{}\n{token}", self.event.texts().join("\n"))))
     }
 }
 
@@ -153,6 +168,17 @@ mod tests {
         let first = chain().remove(0);
         assert_eq!(first.event.actor, "a \u{fffd}b");
         assert_eq!(first.hash, "9aa0e08e95e7e223ffdd80879cb5ab8d4295e4fd02bd18d2bbb758572a562af8");
+    }
+
+    #[test]
+    fn the_hash_covers_the_token() {
+        let event = AuditEvent { token_id: "12".into(), token_name: "ci".into(), ..AuditEvent::default() };
+        let entry = AuditEntry::after(0, "", &event);
+        assert_eq!(entry.hash, "534b4f1bbcbbb34e72fa3711c723e5c566c805a04fdfa039c87a9557df527543");
+        for (id, name) in [("13", "ci"), ("12", "laptop"), ("", "")] {
+            let event = AuditEvent { token_id: id.into(), token_name: name.into(), ..event.clone() };
+            assert_eq!(broken_at(&[AuditEntry { event, ..entry.clone() }]), Some(1));
+        }
     }
 
     #[test]

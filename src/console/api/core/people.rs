@@ -96,7 +96,8 @@ pub struct PersonChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = LONGEST_NAME))]
     pub name: Option<String>,
-    /// A new local password. It ends the person's sessions, and revokes the tokens.
+    /// A new local password. It ends the person's sessions, and revokes the tokens. Callers replace their own with
+    /// `changePassword`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = SHORTEST_PASSWORD, max = LONGEST_PASSWORD))]
     pub password: Option<Secret>,
@@ -118,6 +119,23 @@ pub struct ChangedPerson {
     /// What has become of the tokens.
     #[serde(flatten)]
     pub tokens: TokenCounts,
+    /// Which of `password`, `name`, `disabled` and `issuer` are different now.
+    #[serde(default)]
+    pub changed: Vec<String>,
+}
+
+impl ChangedPerson {
+    /// Compares the person with the one `before` the change.
+    pub fn new(before: &Person, person: Person, has_new_password: bool, tokens: TokenCounts) -> Self {
+        let fields = [
+            ("password", has_new_password),
+            ("name", person.name != before.name),
+            ("disabled", person.disabled != before.disabled),
+            ("issuer", person.issuer != before.issuer),
+        ];
+        let changed = fields.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned()).collect();
+        Self { person, tokens, changed }
+    }
 }
 
 /// A change of one's own password.
@@ -249,7 +267,7 @@ impl NewMember {
             // Whoever manages the team, or the provider's group, could name owners.
             (None, Some(_)) if self.role == Role::Owner => invalid("role: only a person can be an owner".into()),
             (None, Some(team)) => valid::label("team", team).map(|()| self.clone()),
-            _ => invalid("expected either email or team".into()),
+            _ => invalid("expected either an email address or a team".into()),
         }
     }
 }
@@ -264,11 +282,43 @@ pub struct GrantedMember {
     /// Whether nobody had its address, which has become a person. It may be mistyped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_new_person: bool,
+    /// The other role that the person or the team had there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_role: Option<Role>,
+    /// Warnings of a new person, and of a role that was lowered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl GrantedMember {
+    /// The answer to a grant whose holder had the role `held` there.
+    pub fn new(member: Member, is_new_person: bool, held: Option<Role>) -> Self {
+        let (who, role) = (member.email.as_deref().or(member.team.as_deref()).unwrap_or_default(), member.role);
+        let added = is_new_person.then(|| {
+            format!("{who} was not known, and was added as a new person; if the address is mistyped, revoke the role")
+        });
+        let lowered = held
+            .filter(|held| *held > role)
+            .map(|held| format!("{who} had the role {}, and now has only the role {}", held.as_str(), role.as_str()));
+        let warnings = added.into_iter().chain(lowered).collect();
+        Self { member, is_new_person, previous_role: held.filter(|held| *held != role), warnings }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_grant_warns_of_a_new_person_and_of_a_lower_role() {
+        let (email, project) = (Some("a@x.org".to_owned()), Some("shop".to_owned()));
+        let member = Member { id: "1".into(), role: Role::Viewer, project, email, team: None };
+        let warnings = |is_new, held| GrantedMember::new(member.clone(), is_new, held).warnings.concat();
+        assert!(warnings(true, None).starts_with("a@x.org was not known"));
+        let lowered = warnings(false, Some(Role::Developer));
+        assert_eq!(lowered, "a@x.org had the role developer, and now has only the role viewer");
+        assert_eq!([None, Some(Role::User), Some(Role::Viewer)].map(|held| warnings(false, held)), [""; 3]);
+    }
 
     #[test]
     fn a_role_is_granted_in_its_place_and_to_one_subject() {

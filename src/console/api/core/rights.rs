@@ -111,6 +111,14 @@ pub struct Grant {
     pub project: Option<String>,
 }
 
+impl std::fmt::Display for Grant {
+    /// Such as `developer in shop`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.role.as_str())?;
+        self.project.as_ref().map_or(Ok(()), |project| write!(f, " in {project}"))
+    }
+}
+
 impl Grant {
     /// Whether it gives a right in a project, or with `None` in all of them.
     pub fn gives(&self, right: Right, project: Option<&str>) -> bool {
@@ -128,6 +136,15 @@ pub enum Credential {
     Session,
     /// A person's token.
     Token,
+}
+
+/// Which of a person's tokens calls.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub struct CallingToken {
+    /// Its uuid, which is no secret.
+    pub id: String,
+    /// What it is for.
+    pub name: String,
 }
 
 /// Who calls, with what it has been granted at this moment.
@@ -154,6 +171,12 @@ pub struct Caller {
     /// Whether this session has no rights until its person sets up two-factor authentication.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub must_set_up_two_factor: bool,
+    /// The token, if the credential is a person's token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<CallingToken>,
+    /// Whether an administrator chose the password of this session's person.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_assigned_password: bool,
 }
 
 impl Caller {
@@ -168,6 +191,8 @@ impl Caller {
             grants: vec![Grant { role: Role::Owner, project: None }],
             ceiling: None,
             must_set_up_two_factor: false,
+            token: None,
+            has_assigned_password: false,
         }
     }
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rights::Grant;
+use crate::rights::{Caller, Grant};
 use crate::valid::{LONGEST_NAME, Secret};
 
 /// How a token begins. Its id and its secret follow, with `_` between them.
@@ -89,11 +89,49 @@ pub struct IssuedToken {
     /// All else about it.
     #[serde(flatten)]
     pub about: Token,
+    /// A warning if its owner has fewer rights than its limit allows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl IssuedToken {
+    /// The answer to the `owner` who has made the token.
+    pub fn new(token: Secret, about: Token, owner: &Caller) -> Self {
+        let warning = about.ceiling.as_ref().and_then(|ceiling| shortfall(owner, ceiling));
+        Self { token, about, warnings: Vec::from_iter(warning) }
+    }
+}
+
+/// Says so if the owner has less than the ceiling allows.
+fn shortfall(owner: &Caller, ceiling: &Grant) -> Option<String> {
+    let project = ceiling.project.as_deref();
+    if ceiling.role.rights().iter().all(|right| owner.may(*right, project)) {
+        return None;
+    }
+    let applies = |held: &&Grant| held.project.as_deref().zip(project).is_none_or(|(own, named)| own == named);
+    let held = Vec::from_iter(owner.grants.iter().filter(applies).map(Grant::to_string));
+    Some(if held.is_empty() {
+        let place = project.map(|project| format!(" in {project}")).unwrap_or_default();
+        format!("you have no role{place}, so the token can do nothing until you are granted one")
+    } else {
+        format!("you are only {}, so for now the token can do no more than that", held.join(", "))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rights::Role;
+
+    #[test]
+    fn a_ceiling_above_the_owner_gives_a_warning() {
+        let of = |role, project: &str| Grant { role, project: Some(project.into()) };
+        let owner = Caller { grants: vec![of(Role::Developer, "shop")], ..Caller::admin() };
+        assert!(shortfall(&owner, &of(Role::Admin, "shop")).unwrap().starts_with("you are only developer in shop,"));
+        assert!(shortfall(&owner, &of(Role::Viewer, "blog")).unwrap().starts_with("you have no role in blog,"));
+        assert_eq!(shortfall(&owner, &of(Role::Developer, "shop")), None);
+        assert_eq!(shortfall(&Caller::admin(), &of(Role::Admin, "blog")), None);
+    }
 
     #[test]
     fn a_misspelled_ceiling_gives_no_wider_token() {

@@ -75,7 +75,10 @@ pub fn filled(field: &str, text: &str, longest: usize) -> Result<(), Problem> {
 /// # Errors
 /// When it is no DNS label.
 pub fn label(field: &str, text: &str) -> Result<(), Problem> {
-    if dns::is_label(text) { Ok(()) } else { Err(want(field, "1 to 63 of a-z, 0-9 and -, with no - at the ends")) }
+    if dns::is_label(text) {
+        return Ok(());
+    }
+    Err(want(field, "1 to 63 lower-case letters, digits or hyphens, with no hyphen at either end"))
 }
 
 /// A new password.

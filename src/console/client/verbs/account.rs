@@ -66,14 +66,17 @@ pub(super) async fn sessions(cli: &Invocation<'_>, console: &Client, args: Sessi
         }
         None => {
             let open = all(console, LIST_SESSIONS, &[]).await?;
-            cli.show(&open, &table::plain(["ID", "KIND", "BEGAN", "EXPIRES", "APPS"], open.iter().map(row)))
+            let head = ["ID", "KIND", "BEGAN", "EXPIRES", "APPS", "DEVICE", "FROM"];
+            cli.show(&open, &table::plain(head, open.iter().map(row)))
         }
     }
 }
 
-fn row(session: &OpenSession) -> [String; 5] {
+fn row(session: &OpenSession) -> [String; 7] {
     let what = format!("{}{}", kind(session), if session.is_current { " (this one)" } else { "" });
-    [session.id.clone(), what, minute(session.created_at), minute(session.expires_at), list(&session.hosts)]
+    let (began, expires) = (minute(session.created_at), minute(session.expires_at));
+    let (device, source) = (cell(Some(&session.device)), cell(Some(&session.source)));
+    [session.id.clone(), what, began, expires, list(&session.hosts), device, source]
 }
 
 fn kind(session: &OpenSession) -> &'static str {

@@ -4,6 +4,7 @@ use bko_api::console::{LIST_AUDIT, LIST_PROJECT_AUDIT, VERIFY_AUDIT};
 use bko_api_core::audit::{AuditEntry, AuditQuery, OK};
 use bko_api_core::page::LONGEST_PAGE;
 use bko_api_core::problem::Reason;
+use bko_api_core::valid::is_uuid;
 use bko_base::table;
 use bko_engine::cli::exit::{Code, Failure};
 use clap::{Args, value_parser};
@@ -41,6 +42,9 @@ pub struct AuditArgs {
     /// Only this outcome: ok, or a reason such as Forbidden
     #[arg(long, value_parser = outcome)]
     outcome: Option<String>,
+    /// Only entries of the token with this id, as `tokens list` prints it
+    #[arg(long, value_name = "ID")]
+    token_id: Option<String>,
     /// Only entries newer than a duration such as 24h, or a time such as 2027-01-31T08:00:00Z
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
@@ -48,7 +52,7 @@ pub struct AuditArgs {
     #[arg(long, short = 'n', value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..=1_000_000))]
     limit: u32,
     /// Check the hashes of the whole trail, and print the last one
-    #[arg(long, conflicts_with_all = ["actor", "action", "outcome", "since", "limit"])]
+    #[arg(long, conflicts_with_all = ["actor", "action", "outcome", "token_id", "since", "limit"])]
     verify: bool,
 }
 
@@ -57,11 +61,22 @@ pub(super) async fn run(cli: &Invocation<'_>, args: AuditArgs) -> Outcome {
     if args.verify {
         return verify(cli).await;
     }
+    // A token that was pasted here must not travel in a URL, which proxies log.
+    if args.token_id.as_deref().is_some_and(|id| !is_uuid(id)) {
+        return Err(usage("--token-id: expected the id of a token").hint("`bko-install tokens list` shows the ids"));
+    }
     let since = args.since.map(|text| since(&text, Timestamp::now()).map_err(usage)).transpose()?;
     let (project, console, mut entries) = (cli.project_or_folder()?, console()?, Vec::new());
     let list = if project.is_some() { LIST_PROJECT_AUDIT } else { LIST_AUDIT };
     let actor = args.actor.map(|actor| actor.to_ascii_lowercase());
-    let mut query = AuditQuery { actor, action: args.action, outcome: args.outcome, since, ..AuditQuery::default() };
+    let mut query = AuditQuery {
+        actor,
+        action: args.action,
+        outcome: args.outcome,
+        token_id: args.token_id,
+        since,
+        ..AuditQuery::default()
+    };
     for start in (0..args.limit).step_by(LONGEST_PAGE as usize) {
         query.limit = Some(LONGEST_PAGE.min(args.limit - start));
         let page = console.call(list.clone(), project.as_deref().as_slice()).query(&query).send().await?;
@@ -74,7 +89,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: AuditArgs) -> Outcome {
     if query.after.is_some() {
         cli.say("There are older entries. Raise --limit to see them.");
     }
-    let head = ["ENTRY", "TIME", "ACTOR", "ACTION", "PROJECT", "OBJECT", "SOURCE", "OUTCOME"];
+    let head = ["ENTRY", "TIME", "ACTOR", "ACTION", "PROJECT", "OBJECT", "SOURCE", "OUTCOME", "TOKEN"];
     cli.show(&entries, &table::plain(head, entries.iter().map(row)))
 }
 
@@ -103,9 +118,10 @@ fn since(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     bko_base::point_in_time::parse(text, now).map_err(|why| format!("--since: {why}"))
 }
 
-fn row(AuditEntry { sequence, event: it, .. }: &AuditEntry) -> [String; 8] {
+fn row(AuditEntry { sequence, event: it, .. }: &AuditEntry) -> [String; 9] {
     let (number, time) = (sequence.to_string(), format!("{:.0}", it.time));
-    [&number, &time, &it.actor, &it.action, &it.project, &it.object, &it.source, &it.outcome].map(|it| cell(Some(it)))
+    [&number, &time, &it.actor, &it.action, &it.project, &it.object, &it.source, &it.outcome, &it.token_name]
+        .map(|it| cell(Some(it)))
 }
 
 #[cfg(test)]

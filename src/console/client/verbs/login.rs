@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use url::Url;
 
 use super::prompt;
-use super::session::{Invocation, console, grant, list};
+use super::session::{Invocation, console, list};
 use crate::error::{failed, usage};
 use crate::saved::{self, SignIn};
 use crate::{Address, Client, Outcome, is_temporary, reason};
@@ -158,14 +158,14 @@ pub(super) async fn whoami(cli: &Invocation<'_>) -> Outcome {
         (Credential::AdminToken, _) => "the admin token".into(),
         (Credential::Session, _) => "a session".into(),
         (Credential::Token, None) => "a token".into(),
-        (Credential::Token, Some(ceiling)) => format!("a token, at most {}", grant(ceiling)),
+        (Credential::Token, Some(ceiling)) => format!("a token, at most {ceiling}"),
     };
     let lines = [
         ("Console", console.address().to_string()),
         ("You", caller.actor().into()),
         ("By", credential),
         ("Teams", list(&caller.teams)),
-        ("Roles", list(&Vec::from_iter(caller.grants.iter().map(grant)))),
+        ("Roles", list(&Vec::from_iter(caller.grants.iter().map(ToString::to_string)))),
     ];
     let text = lines.map(|(label, text)| format!("{label:10} {text}")).join("\n");
     cli.show(&describe(console.address(), &caller), &text)

@@ -70,7 +70,7 @@ pub(super) async fn run(cli: &Invocation<'_>, args: MembersArgs) -> Outcome {
         MemberVerb::Set { who, role } => {
             let (email, team) = if who.contains('@') { (Some(who), None) } else { (None, Some(who)) };
             let wanted = NewMember { role, email, team }.checked(project.as_deref()).map_err(failure)?;
-            let GrantedMember { member, is_new_person } = console.call(add, &path).json(&wanted).send().await?;
+            let GrantedMember { member, is_new_person, .. } = console.call(add, &path).json(&wanted).send().await?;
             if is_new_person {
                 let (who, flag) =
                     (name(&member), project.as_ref().map_or("--platform".into(), |it| format!("-a {it}")));

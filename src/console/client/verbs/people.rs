@@ -41,7 +41,7 @@ pub enum PersonVerb {
     },
     /// Set a password, which is asked for or read from standard input
     Password {
-        /// The person's email address; their tokens are revoked [default: your own, which first asks for your current
+        /// Another person's email address; their tokens are revoked [default: your own, which first asks for your current
         /// password]
         #[arg(value_parser = email)]
         email: Option<String>,

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use bko_api::Operation;
 use bko_api_core::page::{LONGEST_PAGE, Page, PageQuery};
-use bko_api_core::rights::{Grant, Role};
+use bko_api_core::rights::Role;
 use bko_base::printable::{self, printable};
 use bko_engine::cli::{Global, report};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -81,12 +81,6 @@ pub(super) async fn all<T: DeserializeOwned>(
 pub(super) fn role(fits: fn(Role) -> bool) -> impl TypedValueParser<Value = Role> {
     let names = Role::ALL.into_iter().filter(|role| fits(*role)).map(Role::as_str);
     PossibleValuesParser::new(names).try_map(|name| name.parse::<Role>())
-}
-
-/// Such as `developer in shop`.
-pub(super) fn grant(grant: &Grant) -> String {
-    let place = grant.project.as_ref().map(|project| format!(" in {project}"));
-    format!("{}{}", grant.role.as_str(), place.unwrap_or_default())
 }
 
 pub(super) fn cell(value: Option<impl Display>) -> String {

@@ -1,13 +1,13 @@
 //! `tokens`. Shell.
 
-use bko_api::console::{CREATE_TOKEN, GET_ME, LIST_ALL_TOKENS, LIST_TOKENS, REVOKE_TOKEN};
-use bko_api_core::rights::{Caller, Grant, Role};
+use bko_api::console::{CREATE_TOKEN, LIST_ALL_TOKENS, LIST_TOKENS, REVOKE_TOKEN};
+use bko_api_core::rights::{Grant, Role};
 use bko_api_core::tokens::{MOST_DAYS, NewToken, Token, USUAL_DAYS};
 use bko_api_core::valid::is_uuid;
 use bko_base::table;
 use clap::{Subcommand, value_parser};
 
-use super::session::{Invocation, all, cell, console, day, grant, role};
+use super::session::{Invocation, all, cell, console, day, role};
 use crate::Outcome;
 use crate::error::usage;
 
@@ -51,11 +51,7 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
             let (most, end) = (reach(wanted.ceiling.as_ref()), day(Some(issued.about.expires_at)));
             cli.say(&format!("This token expires on {end}, and will not be shown again. It can act as {most}."));
             cli.show(&issued, &issued.token.0)?;
-            // The token is made, so a failure here is none of the command.
-            if let Some(ceiling) = &wanted.ceiling
-                && let Ok(owner) = console.call(GET_ME, &[]).send().await
-                && let Some(warning) = shortfall(&owner, ceiling)
-            {
+            for warning in &issued.warnings {
                 cli.say(&format!("warning: {warning}"));
             }
             Ok(())
@@ -80,28 +76,11 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
 }
 
 fn reach(ceiling: Option<&Grant>) -> String {
-    ceiling
-        .map_or_else(|| "its owner".into(), |most| format!("{} at most, and never do more than its owner", grant(most)))
-}
-
-/// Says so if the owner has less than the ceiling allows.
-fn shortfall(owner: &Caller, ceiling: &Grant) -> Option<String> {
-    let project = ceiling.project.as_deref();
-    if ceiling.role.rights().iter().all(|right| owner.may(*right, project)) {
-        return None;
-    }
-    let applies = |held: &&Grant| held.project.as_deref().zip(project).is_none_or(|(own, named)| own == named);
-    let held = Vec::from_iter(owner.grants.iter().filter(applies).map(grant));
-    Some(if held.is_empty() {
-        let place = project.map(|project| format!(" in {project}")).unwrap_or_default();
-        format!("you have no role{place}, so the token can do nothing until you are granted one")
-    } else {
-        format!("you are only {}, so for now the token can do no more than that", held.join(", "))
-    })
+    ceiling.map_or_else(|| "its owner".into(), |most| format!("{most} at most, and never do more than its owner"))
 }
 
 fn row(token: &Token) -> [String; 6] {
-    let (role, end) = (cell(token.ceiling.as_ref().map(grant)), day(Some(token.expires_at)));
+    let (role, end) = (cell(token.ceiling.as_ref()), day(Some(token.expires_at)));
     [token.id.clone(), token.name.clone(), token.email.clone(), role, end, day(token.used_at)]
 }
 
@@ -110,13 +89,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ceiling_above_the_owner_is_told() {
-        let of = |role, project: &str| Grant { role, project: Some(project.into()) };
-        let owner = Caller { grants: vec![of(Role::Developer, "shop")], ..Caller::admin() };
-        assert_eq!(reach(Some(&of(Role::Admin, "shop"))), "admin in shop at most, and never do more than its owner");
-        assert!(shortfall(&owner, &of(Role::Admin, "shop")).unwrap().starts_with("you are only developer in shop,"));
-        assert!(shortfall(&owner, &of(Role::Viewer, "blog")).unwrap().starts_with("you have no role in blog,"));
-        assert_eq!(shortfall(&owner, &of(Role::Developer, "shop")), None);
-        assert_eq!(shortfall(&Caller::admin(), &of(Role::Admin, "blog")), None);
+    fn a_ceiling_is_described_with_its_project() {
+        let ceiling = Grant { role: Role::Admin, project: Some("shop".into()) };
+        assert_eq!(reach(Some(&ceiling)), "admin in shop at most, and never do more than its owner");
     }
 }

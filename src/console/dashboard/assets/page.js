@@ -26,7 +26,10 @@ export function localise(root) {
     if (Number.isNaN(time.getTime())) continue;
     const { day, clock, date } = local(time, -time.getTimezoneOffset());
     element.title = date;
-    if (element.dataset.local) element.textContent = element.dataset.local === "log" ? `${day} ${clock}` : date;
+    const minute = clock.slice(0, 5);
+    /** @type {Record<string, string>} */
+    const forms = { date, log: `${day} ${clock}`, minute, "day-minute": `${day.slice(5)} ${minute}` };
+    if (element.dataset.local) element.textContent = forms[element.dataset.local] ?? date;
   }
 }
 

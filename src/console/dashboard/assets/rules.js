@@ -99,3 +99,13 @@ export function local(time, offset) {
   const zone = offset ? `${offset < 0 ? "−" : "+"}${hours}${minutes ? `:${minutes}` : ""}` : "";
   return { day, clock, date: `${day} ${clock} UTC${zone}` };
 }
+
+/**
+ * Adds the visitor's zone to a time without one, such as that of a log line. Other text stays as it is.
+ * @param {string} text
+ */
+export function withZone(text) {
+  const isTime = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d)?$/.test(text.trim());
+  const time = new Date(isTime ? text.trim().replace(" ", "T") : NaN);
+  return Number.isNaN(time.getTime()) ? text : local(time, -time.getTimezoneOffset()).date;
+}

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use axum::Json;
 use axum::body::to_bytes;
@@ -35,6 +36,9 @@ impl Api for Played {
         let role = if is_demoted && !self.calls.lock().unwrap().is_empty() { Role::Viewer } else { Role::Developer };
         let grants = vec![Grant { role, project: Some("shop".into()) }];
         let session = head.headers.get(header::COOKIE).map(|cookie| cookie.to_str().unwrap().to_owned());
+        if session.as_deref() == Some("unchecked") {
+            return std::future::ready(Err(Problem::new(Reason::DatabaseUnavailable, "the database is away"))).boxed();
+        }
         let visitor = session.map(|session| Visitor { caller: Caller { grants, ..Caller::admin() }, session });
         std::future::ready(visitor.ok_or_else(|| Problem::new(Reason::Unauthenticated, "who"))).boxed()
     }
@@ -46,6 +50,9 @@ impl Api for Played {
         let mut all = self.calls.lock().unwrap();
         all.push(operation.into());
         let (calls, is_stream, (head, body)) = (all.len(), operation == "count", request.into_parts());
+        if operation == "order" {
+            return order(calls, body).boxed();
+        }
         Box::pin(async move {
             if is_stream {
                 let after: u32 = head.uri.query().map_or(0, |query| query["after=".len()..].parse().unwrap());
@@ -64,6 +71,16 @@ impl Api for Played {
     }
 }
 
+/// It takes a second, refuses a count of 0, and warns of any other.
+async fn order(calls: usize, body: Body) -> Response {
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    if to_bytes(body, 1000).await.unwrap() == r#"{"count":0}"# {
+        let problem = Problem::new(Reason::Invalid, "count: expected at least 1");
+        return refusal(&problem.hint("pass --none, or order more"));
+    }
+    Json(json!({"calls": calls, "events": [{"warning": "the <b> is late"}]})).into_response()
+}
+
 struct Browser(Router, Arc<Played>);
 
 impl Browser {
@@ -74,6 +91,7 @@ impl Browser {
             Route::new(Method::GET, "/api/full", "full", Need::SignIn),
             Route::new(Method::GET, "/api/secret", "secret", Need::Platform(Right::ViewPlatform)),
             Route::new(Method::POST, "/api/{project}", "grow", Need::Project(Right::Change)),
+            Route::new(Method::POST, "/api/{project}/orders", "order", Need::Project(Right::Change)),
         ];
         let api = Arc::new(Played { routes, calls: Mutex::default() });
         Self(router(api.clone(), vec![("played", &PAGES)], CancellationToken::new()).unwrap(), api)
@@ -87,6 +105,13 @@ impl Browser {
         let (head, body) = response.into_parts();
         let body = String::from_utf8(to_bytes(body, usize::MAX).await.unwrap().into()).unwrap();
         (head.status.as_u16(), head.headers.get(header::LOCATION).map_or(body, |to| to.to_str().unwrap().into()))
+    }
+
+    /// The body that the form of a newly opened page sends.
+    async fn filled(&self, path: &str, fields: &str) -> String {
+        let page = self.ask(path, ME, "").await.1;
+        let token = page.split(r#"name="form-token" value=""#).nth(1).unwrap().split('"').next().unwrap();
+        format!("form-token={token}&{fields}")
     }
 
     fn calls(&self) -> Vec<String> {
@@ -185,4 +210,66 @@ async fn another_site_may_link_to_a_page_but_not_load_it() {
 async fn a_new_order_keeps_the_search_and_begins_at_the_first_row() {
     let (_, page) = Browser::new().ask("/ui/table?q=a&after=m&page=2", ME, "").await;
     assert!(page.contains(r#"href="./table?q=a&amp;sort=name""#), "{page}");
+}
+
+const ORDER: &str = "/ui/things/shop/order";
+
+#[tokio::test(start_paused = true)]
+async fn a_second_click_and_a_reload_lead_to_the_first_result() {
+    let browser = Browser::new();
+    let form = browser.filled(ORDER, "amount=2").await;
+    // The second click cancels the first request.
+    tokio::time::timeout(Duration::from_millis(150), browser.ask(ORDER, ME, &form)).await.unwrap_err();
+    let (status, location) = browser.ask(ORDER, ME, &form).await;
+    assert!(status == 303 && location.contains("/order?number=1&"), "{location}");
+    assert_eq!(browser.ask(ORDER, ME, &form).await, (303, location));
+    let (_, anew) = browser.ask(ORDER, ME, &browser.filled(ORDER, "amount=2").await).await;
+    assert!(anew.contains("/order?number=2&"), "{anew}");
+    assert_eq!(browser.calls(), ["order", "order"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn warnings_cross_the_redirect_only_for_their_own_session() {
+    let browser = Browser::new();
+    let (_, location) = browser.ask(ORDER, ME, &browser.filled(ORDER, "amount=2").await).await;
+    assert!(!location.contains("late"), "{location}");
+    let next = format!("/ui/{}", location.trim_start_matches("../"));
+    let (_, page) = browser.ask(&next, ME, "").await;
+    assert!(page.contains("The &lt;b&gt; is late.") && !page.contains("receipt="), "{page}");
+    let (status, page) = browser.ask(&next, &[("cookie", "another's")], "").await;
+    assert!(status == 200 && !page.contains("is late"), "{page}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_is_shown_once_and_its_warnings_again() {
+    let (browser, path) = (Browser::new(), format!("{ORDER}?stay=true"));
+    let form = browser.filled(&path, "amount=2").await;
+    let (_, first) = browser.ask(&path, ME, &form).await;
+    assert!(first.contains("Secret 1") && first.contains("is late"), "{first}");
+    let (status, again) = browser.ask(&path, ME, &form).await;
+    assert!(status == 200 && again.contains("already sent") && again.contains("is late"), "{again}");
+    assert!(!again.contains("Secret"), "{again}");
+    assert_eq!(browser.calls(), ["order"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_form_names_its_own_label_keeps_its_input_and_can_be_sent_again() {
+    let browser = Browser::new();
+    let form = browser.filled(ORDER, "amount=0&pin=canary").await;
+    for _ in 0..2 {
+        let (status, page) = browser.ask(ORDER, ME, &form).await;
+        let parts = ["“How many” needs at least 1.", "<p>Order more.</p>", r#"value="0""#, r#"aria-invalid="true""#];
+        assert!(status == 400 && parts.into_iter().all(|part| page.contains(part)), "{page}");
+        assert!(!page.contains("canary") && !page.contains("--none"), "{page}");
+    }
+    let (status, page) = browser.ask(ORDER, ME, &browser.filled(ORDER, "amount=7&form-edit=").await).await;
+    assert!(status == 200 && page.contains(r#"value="7""#), "{page}");
+    assert_eq!(browser.calls(), ["order", "order"]);
+}
+
+#[tokio::test]
+async fn without_its_database_a_page_is_styled_and_offers_another_try() {
+    let (status, page) = Browser::new().ask("/ui/things?q=a", &[("cookie", "unchecked")], "").await;
+    let parts = ["The database is away.", "/style.css", r#"href="./things?q=a">Try again"#];
+    assert!(status == 503 && parts.into_iter().all(|part| page.contains(part)), "{page}");
 }

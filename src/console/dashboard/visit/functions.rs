@@ -39,7 +39,7 @@ impl Visit {
             ("now", Timestamp::now().as_millisecond().into()),
             ("theme", self.theme().into()),
             ("nav", self.nav().into()),
-            ("form_token", self.form_token().into()),
+            ("form_token", format!("{}.{}", self.form_token(), self.form_id).into()),
             ("back", with_query(&address.path, &address.query).into()),
             ("assets", address.to(&format!("/assets/{}", catalogue.hash), &Query::new()).into()),
             ("platform_version", bko_base::VERSION.into()),

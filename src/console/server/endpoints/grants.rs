@@ -60,11 +60,12 @@ async fn grant(call: Call, member: NewMember) -> Outcome<GrantedMember> {
         Some(email) => store.person(email).await.is_err_and(|problem| problem.reason == Reason::NotFound),
         None => false,
     };
+    let held = store.replaced_role(project(&call), &member).await?;
     let member = store.grant(&call.caller, project(&call), &member).await?;
     if project(&call).is_some() {
         lifetimes::record_new(&console).await;
     }
-    Ok(GrantedMember { member, is_new_person })
+    Ok(GrantedMember::new(member, is_new_person, held))
 }
 
 async fn revoke(call: Call) -> Outcome<Member> {

@@ -41,6 +41,14 @@ async fn add(call: Call, person: NewPerson) -> Outcome<Person> {
 
 async fn change(call: Call, change: PersonChange) -> Outcome<ChangedPerson> {
     let (console, who) = (call.state::<Console>()?, call.parameter("person"));
+    if change.password.is_some() && call.caller.credential == Credential::Session {
+        // Otherwise a stolen session could take over its account, and a typo could lock the owner out.
+        let person = console.store.person(who).await?;
+        if person.has_password && call.caller.id.as_ref() == Some(&person.id) {
+            let problem = Problem::new(Reason::Refused, "changing your own password needs your current password");
+            return Err(problem.hint("run `bko-install people password` without an email address"));
+        }
+    }
     let hash = hash(&console, &call.caller, change.password.as_ref()).await?;
     console.store.change_person(&call.caller, who, &change, hash.as_deref()).await
 }

@@ -16,14 +16,23 @@
   reads:
     person: getPerson
     grants: {operation: listPersonGrants, query: [sort, after]}
+    config: getConfig
 - path: /people/{person}/edit
   template: person-edit.html
   reads: {person: getPerson}
   action:
     call:
       operation: changePerson
-      body: {name: form.name, password: form.password or none, unlink: form.unlink is defined}
-    then: url('/people', person.id, revoked=answer.revokedTokens or none)
+      body: {name: form.name, unlink: form.unlink is defined}
+    then: url('/people', person.id, done='unlinked' if form.unlink is defined else 'saved', revoked=answer.revokedTokens or none)
+- path: /people/{person}/password
+  template: person-password.html
+  reads: {person: getPerson}
+  action:
+    requires:
+      the new passwords do not match, so nothing was changed: form.password == form.again
+    call: {operation: changePerson, body: {password: form.password}}
+    then: url('/people', person.id, done='password', revoked=answer.revokedTokens or none)
 - path: /people/{person}/role
   template: role.html
   reads: {person: getPerson}
@@ -34,6 +43,8 @@
   template: project-role.html
   reads: {person: getPerson, projects: listProjects}
   action:
+    requires:
+      choose a role: form.role
     call: {operation: addMember, path: {project: form.project}, body: {email: person.email, role: form.role}}
     then: url('/people', person.id)
 - path: /people/{person}/disable
@@ -101,6 +112,8 @@
   template: project-role.html
   reads: {team: getTeam, projects: listProjects}
   action:
+    requires:
+      choose a role: form.role
     call: {operation: addMember, path: {project: form.project}, body: {team: team.name, role: form.role}}
     then: url('/teams', team.name)
 - path: /teams/{team}/members
@@ -141,6 +154,8 @@
     all: {operation: listAllTokens, query: [q, sort, after]}
 - path: /tokens/new
   template: token-new.html
+  reads:
+    projects: {operation: listProjects, optional: true}
   action:
     requires:
       a token for one project needs a role: form.role or not form.project
@@ -170,6 +185,7 @@
         action: query.action
         project: query.project
         outcome: query.outcome
+        tokenId: query.tokenId
         since: (now - query.hours|whole * 3600000)|iso if query.hours else none
         after: query.after
 - path: /audit/verify

@@ -8,6 +8,7 @@
 - path: /account/two-factor/confirm
   template: two-factor-confirm.html
   reads:
+    state: {operation: getTwoFactor, optional: true}
     setup: {operation: getTwoFactorSetup, optional: true}
   action:
     call: {operation: enableTwoFactor, body: {code: form.code}}

@@ -30,15 +30,20 @@ impl Counter {
 
     /// For a password, in the order in which they are asked. One source is stopped long before it has used up the
     /// account's attempts, and a browser that has signed in to the account before shares its attempts with nobody.
-    pub(super) fn of_password(email: &str, source: &str, known_browser: Option<&str>) -> Vec<Self> {
+    pub(super) fn of_password(account: &str, source: &str, known_browser: Option<&str>) -> Vec<Self> {
         match known_browser {
-            Some(browser) => vec![Self::new("browser", browser, 5)],
+            Some(browser) => vec![Self::new("browser", &format!("{browser} {account}"), 5)],
             None => vec![
                 Self::of_source("source", source, 50),
-                Self::new("pair", &format!("{} {email}", network(source)), 5),
-                Self::new("account", email, 25),
+                Self::new("pair", &format!("{} {account}", network(source)), 5),
+                Self::new("account", account, 25),
             ],
         }
+    }
+
+    /// For the password that somebody who is signed in confirms a change with.
+    pub(super) fn of_confirmation(account: &str) -> Vec<Self> {
+        vec![Self::new("change", account, 5)]
     }
 
     /// For a code, whatever its source. Three of a million TOTP codes are valid at any time, so the short window alone

@@ -53,7 +53,7 @@ pub(super) async fn finish(visit: Visit) -> Outcome<Response> {
     let (email, started) = match identify(&visit, &flow).await {
         Ok(identity) => (
             identity.email.to_lowercase(),
-            visit.console.store.start_provider_session(&identity).await.map_err(Refusal::from),
+            visit.console.store.start_provider_session(&identity, &visit.origin()).await.map_err(Refusal::from),
         ),
         Err(refusal) => (String::new(), Err(refusal)),
     };

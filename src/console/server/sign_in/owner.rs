@@ -93,5 +93,5 @@ async fn start(visit: &Visit, email: &str) -> Outcome<Session> {
         return Err(Problem::new(Reason::Invalid, "the passwords do not match"));
     }
     let hash = console.sign_in.hasher.hash(&Secret(password.into())).await?;
-    console.store.start_session(&console.store.add_first_owner(email, &hash).await?).await
+    console.store.start_session(&console.store.add_first_owner(email, &hash).await?, &visit.origin()).await
 }

@@ -60,31 +60,38 @@ pub(super) fn cookies(visit: &Visit, email: &str, started: &Session) -> Outcome<
 
 async fn start(visit: &Visit, email: &str) -> Result<Accepted, Refusal> {
     let known = visit.cookie(KNOWN).and_then(|text| visit.open::<Known>(text)).filter(|it| it.email == email);
-    let counters = Counter::of_password(email, &visit.source, known.as_ref().map(|known| known.id.as_str()));
-    let Some(login) = check(&visit.console, email, visit.fields.get("password"), &counters).await? else {
+    let browser = known.as_ref().map(|known| known.id.as_str());
+    let counters = |account: &str| Counter::of_password(account, &visit.source, browser);
+    let Some(login) = check(&visit.console, email, visit.fields.get("password"), counters).await? else {
         return Err(Problem::new(Reason::Unauthenticated, "the email address or password is incorrect").into());
     };
     if visit.console.store.totp_key(&login).await?.is_some() {
         return Ok(Accepted::NeedsCode(login));
     }
-    Ok(Accepted::SignedIn(visit.console.store.start_session(&login).await?))
+    Ok(Accepted::SignedIn(visit.console.store.start_session(&login, &visit.origin()).await?))
 }
 
 /// An unknown person costs the same work as a wrong password, and gives the same answer.
+///
+/// `counters` gets a key for the account with its present password, so a new password lifts the lock.
 pub(super) async fn check(
     console: &Console,
     email: &str,
     password: &str,
-    counters: &[Counter],
+    counters: impl FnOnce(&str) -> Vec<Counter>,
 ) -> Result<Option<Login>, Refusal> {
     if !console.settings.passwords {
         return Err(Problem::new(Reason::Refused, "signing in with a password is disabled by console.passwords").into());
     }
-    attempts::count(&console.store, counters).await?;
-    let login = console.store.password_of(email).await?;
+    let login = {
+        let _turn = console.store.strangers_turn().await?;
+        console.store.password_of(email).await?
+    };
+    let counters = counters(&format!("{email} {}", login.as_ref().map_or("", |login| login.hash.as_str())));
+    attempts::count(&console.store, &counters).await?;
     let verdict = console.sign_in.hasher.verify(password, login.as_ref().map(|login| login.hash.clone())).await;
     if verdict != Ok(false) {
-        attempts::forgive(&console.store, counters).await?;
+        attempts::forgive(&console.store, &counters).await?;
     }
     Ok(if verdict? { login } else { None })
 }
@@ -102,7 +109,7 @@ async fn change(call: Call, change: PasswordChange) -> Outcome<TokenCounts> {
         );
     };
     valid::password(&password)?;
-    let login = check(&console, email, &current.0, &[Counter::new("change", email, 5)]).await?;
+    let login = check(&console, email, &current.0, Counter::of_confirmation).await?;
     let login = login.ok_or_else(|| Problem::new(Reason::Forbidden, "the current password is incorrect"))?;
     let hash = console.sign_in.hasher.hash(&password).await?;
     console.store.change_password(&login, &hash, revoke_tokens).await

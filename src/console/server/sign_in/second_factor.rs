@@ -121,7 +121,7 @@ pub(super) async fn sign_in(visit: Visit) -> Outcome<Response> {
     };
     let method =
         if matches!(code, Code::Totp(_)) { "password and authenticator app" } else { "password and recovery code" };
-    let started = start(&visit.console, &login, key, code).await;
+    let started = start(&visit, &login, key, code).await;
     visit.audit(event("signIn", email, method), started.as_ref().err().map(|it| &it.problem)).await;
     match started {
         Ok(started) => {
@@ -133,9 +133,11 @@ pub(super) async fn sign_in(visit: Visit) -> Outcome<Response> {
     }
 }
 
-async fn start(console: &Console, login: &Login, key: TotpKey, code: Code) -> Result<Session, Refusal> {
+async fn start(visit: &Visit, login: &Login, key: TotpKey, code: Code) -> Result<Session, Refusal> {
+    let (console, origin) = (&visit.console, visit.origin());
     let guess = Guess::count(console, login, key, code).await?;
-    let started = console.store.start_two_factor_session(login, guess.factor(Reason::Unauthenticated)?).await?;
+    let started =
+        console.store.start_two_factor_session(login, guess.factor(Reason::Unauthenticated)?, &origin).await?;
     Ok(guess.settle(console, started, Reason::Unauthenticated).await?)
 }
 

@@ -47,7 +47,7 @@ fn session(console: &Console, call: &Call) -> Outcome<Hash> {
 /// A stolen session alone must neither add a second factor nor guess at one.
 async fn check_password(console: &Console, caller: &Caller, typed: &Secret) -> Outcome<Login> {
     let email = caller.actor();
-    let login = password::check(console, email, &typed.0, &[Counter::new("change", email, 5)]).await?;
+    let login = password::check(console, email, &typed.0, Counter::of_confirmation).await?;
     login.ok_or_else(|| Problem::new(Reason::Forbidden, "the password is incorrect"))
 }
 

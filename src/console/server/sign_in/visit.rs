@@ -10,13 +10,14 @@ use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse as _, Response};
 use bko_api::{Caller, Outcome, Problem, Reason};
 use bko_api_core::audit::{AuditEvent, OK};
-use bko_api_store::Via;
+use bko_api_store::{Origin, Via};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::browser::{self, Fields};
 use super::keys::Sealed;
 use super::pages::{Page, redirect};
+use super::user_agent;
 use crate::console::Console;
 use crate::credential::{self, SESSION_COOKIE, Source, cookie_name};
 use crate::{enrolment, trail};
@@ -97,6 +98,11 @@ impl Visit {
         self.console.sign_in.keys.open(text, self.now())
     }
 
+    /// What a new session records of this browser.
+    pub(super) fn origin(&self) -> Origin {
+        Origin { device: user_agent::device(browser::text(&self.headers, "user-agent")), source: self.source.clone() }
+    }
+
     /// Where to go on after signing in.
     pub(super) fn next(&self) -> String {
         browser::local_path(self.fields.get("next"), LONGEST_NEXT)
@@ -122,7 +128,9 @@ pub(super) fn event(action: &str, actor: &str, object: &str) -> AuditEvent {
 
 /// What a known person does.
 pub(super) fn event_by(action: &str, person: &Caller, object: &str) -> AuditEvent {
-    AuditEvent { action: action.into(), object: object.into(), ..trail::by(person) }
+    let mut attributed = event(action, "", object);
+    trail::attribute(&mut attributed, person);
+    attributed
 }
 
 /// Sends the browser to the sign-in, and from there to this path.

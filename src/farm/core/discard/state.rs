@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use kube_core::ResourceExt;
 
 use crate::api::{BuildProject, Discard};
+use crate::last_use::last_use;
 
 /// Annotation with the `since` of the last discard that emptied the cache. `restoreFromSnapshot` no longer applies.
 pub const EMPTIED: &str = "buildkit-operator.socialgouv.github.io/emptied";
@@ -21,6 +22,12 @@ pub fn blocks_builds(project: &BuildProject) -> bool {
 /// The `since` of the last discard that emptied this project's cache.
 pub fn emptied(project: &BuildProject) -> Option<Timestamp> {
     project.annotations().get(EMPTIED)?.parse().ok()
+}
+
+/// When the cache was emptied, if nothing has used the project since.
+pub fn empty_since(project: &BuildProject) -> Option<Timestamp> {
+    // Uses are stored in whole seconds, so one in the same second may have been later.
+    emptied(project).filter(|emptied| last_use(project).is_none_or(|used| used.as_second() < emptied.as_second()))
 }
 
 /// The snapshot from which the project's volume is made, unless its cache was emptied since the project was created.

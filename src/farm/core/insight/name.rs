@@ -1,5 +1,6 @@
 //! What the name of a vertex says. The name itself is not kept, because it may hold a secret. Pure.
 
+pub(super) use bko_base::buildkit::Kind;
 use sha2::{Digest as _, Sha256};
 
 /// Longest label of a step, in characters.
@@ -21,23 +22,6 @@ const OWN: [&str; 9] = [
     "resolve image config",
 ];
 
-/// Prefixes of vertices that move cache to or from another place.
-const TRANSFERS: [&str; 3] = ["importing cache", "exporting cache", "preparing layers for inline cache"];
-
-/// Prefixes of exports, and of sources such as a frontend's image.
-const OTHERS: [&str; 6] = ["exporting ", "resolve image config", "docker-image://", "local://", "[auth]", "[context "];
-
-/// How a vertex counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// Work that a cache can save.
-    Step,
-    /// Work that a cache costs.
-    CacheTransfer,
-    /// An internal vertex, a source, an export, or the merge of `COPY --link`.
-    Other,
-}
-
 #[derive(Clone, Debug)]
 pub(super) struct Name {
     pub(super) kind: Kind,
@@ -58,21 +42,11 @@ impl Name {
     pub(super) fn new(name: &str, has_inputs: bool) -> Self {
         let (place, command) = name.strip_prefix('[').and_then(|rest| rest.split_once("] ")).unwrap_or(("", name));
         let mut words: Vec<_> = place.split_whitespace().collect();
-        let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
-        // The download of `ADD` has the name of its step, and is never reported as cached.
-        let is_source = command.starts_with("FROM ") || (command.starts_with("ADD ") && !has_inputs);
-        let kind = if begins(&TRANSFERS) {
-            Kind::CacheTransfer
-        } else if begins(&OTHERS) || words.last() == Some(&"internal") || is_source || command.starts_with("LINK ") {
-            Kind::Other
-        } else {
-            Kind::Step
-        };
         words.pop_if(|word| is_position(word));
         let unnumbered = Sha256::digest(format!("[{}] {command}", words.join(" "))).into();
         let platform = words.first().copied().filter(|word| word.contains('/')).unwrap_or_default();
         Self {
-            kind,
+            kind: Kind::of(name, has_inputs),
             exact: Sha256::digest(name).into(),
             unnumbered,
             command: Sha256::digest(format!("[{platform}] {command}")).into(),

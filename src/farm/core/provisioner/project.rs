@@ -219,6 +219,9 @@ pub struct Detail {
     /// Name of the newest snapshot that is ready to use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_snapshot: Option<String>,
+    /// When the cache was deleted in a cluster, if nothing has used the project since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub emptied: Option<Timestamp>,
     /// What serves; absent at zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buildkit: Option<BuildKit>,

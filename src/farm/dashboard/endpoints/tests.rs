@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::response::Response;
-use bko_api::{Call, Caller, Outcome, Problem, Reason};
+use bko_api::{Call, Caller, FarmBuild, LogCopy, LogKeeper, Outcome, Problem, Reason};
 use bko_farm_core::provisioner::project::{Detail, Summary};
 use bko_farm_history_core::question::Question;
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::fixture::{found, row, stored, summary};
@@ -18,6 +19,32 @@ use crate::{Act, Acted, Backend, State};
 struct Farm {
     answers: Mutex<Vec<Value>>,
     asked: Mutex<Vec<Value>>,
+    app: Option<Arc<App>>,
+}
+
+/// An app that keeps a copy of each log.
+#[derive(Default)]
+struct App {
+    is_running: bool,
+    refuses: bool,
+    erased: Mutex<Vec<u32>>,
+}
+
+impl LogKeeper for App {
+    fn find<'a>(&'a self, build: &'a FarmBuild) -> BoxFuture<'a, Outcome<Option<LogCopy>>> {
+        let copy = build.deploy.clone().map(|(app, number)| LogCopy { app, number, is_running: self.is_running });
+        Box::pin(async { Ok(copy) })
+    }
+
+    fn erase<'a>(&'a self, copy: &'a LogCopy) -> BoxFuture<'a, Outcome<()>> {
+        Box::pin(async move {
+            if self.refuses {
+                return Err(Problem::new(Reason::Unavailable, "the controller is not responding"));
+            }
+            self.erased.lock().unwrap().push(copy.number);
+            Ok(())
+        })
+    }
 }
 
 #[async_trait]
@@ -51,6 +78,10 @@ impl Backend for Farm {
     async fn act(&self, _: &Summary, act: Act) -> Outcome<Acted> {
         self.asked.lock().unwrap().push(json!(act));
         Ok(Acted { message: "done".into(), handle: None })
+    }
+
+    fn log_keeper(&self) -> Option<Arc<dyn LogKeeper>> {
+        self.app.clone().map(|app| app as Arc<dyn LogKeeper>)
     }
 
     fn client_lines(&self) -> Vec<String> {
@@ -192,4 +223,27 @@ async fn a_route_erases_the_logs_of_its_builds_only_with_a_reason_and_if_all_are
     let again = farm(&[json!(found(json!({"build": stored("failed")}))), gone, json!("p1")]);
     assert!(text(erase(&again, "a token").await).await.unwrap().contains("The log was already erased"));
     assert_eq!(again.asked.lock().unwrap()[2], erased[0]);
+}
+
+#[tokio::test]
+async fn the_copy_of_an_app_is_erased_as_planned_or_is_named_as_left() {
+    let mut built = json!(found(json!({"build": stored("failed")})));
+    built["build"]["row"]["deploy"] = json!({"app": "shop", "number": 2});
+    for (app, planned, done, erased) in [
+        (App::default(), "is deleted too", "is erased too", vec![2]),
+        (App { is_running: true, ..App::default() }, "remains, since", "remains, since", vec![]),
+        (App { refuses: true, ..App::default() }, "is deleted too", "may remain: the controller", vec![]),
+    ] {
+        let answers = Mutex::new(vec![json!("p1"), window(&[1], None, true), built.clone(), built.clone()]);
+        let app = Arc::new(app);
+        let farm = Arc::new(Farm { answers, app: Some(app.clone()), ..Farm::default() });
+        let plan = text(call(&farm, "planFarmLogErasure", "").await).await.unwrap();
+        assert!(plan.contains(&format!("The log of build 2 of the app shop {planned}")), "{plan}");
+        assert!(app.erased.lock().unwrap().is_empty());
+        let result = text(call(&farm, "eraseFarmBuildLog", r#"{"because": "a token"}"#).await).await.unwrap();
+        assert!(result.contains(&format!("The log of build 2 of the app shop {done}")), "{result}");
+        assert!(result.contains(&format!("\"isCopyLeft\":{}", erased.is_empty())), "{result}");
+        assert!(plan.contains("Earlier backups") && result.contains("Earlier backups"));
+        assert_eq!(*app.erased.lock().unwrap(), erased);
+    }
 }

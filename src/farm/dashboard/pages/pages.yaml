@@ -18,11 +18,6 @@
   template: project.html
   reads:
     it: explainFarmProject
-    app:
-      operation: getAppOverview
-      path: {project: "((it.project.repo or '')[9:]|split('/')|first) or '-'"}
-      when: (it.project.repo or '')[:9] == 'apps/app-'
-      optional: true
   live: {every: 5s}
 
 - path: /projects/{key}/log
@@ -65,8 +60,8 @@
     # An app's repository is `apps/app-NAME/build-ID`.
     app:
       operation: getAppOverview
-      path: {project: "((it.build.row.repo or '')[9:]|split('/')|first) or '-'"}
-      when: (it.build.row.repo or '')[:9] == 'apps/app-'
+      path: {project: "it.build.row.deploy.app or '-'"}
+      when: it.build.row.deploy and (it.build.row.repo or '')[:9] == 'apps/app-'
       optional: true
     log:
       operation: getFarmBuildLog
@@ -93,5 +88,6 @@
   template: erase.html
   reads:
     it: getFarmBuild
+    plan: {operation: planFarmLogErasure, optional: true}
   action:
     call: {operation: eraseFarmBuildLog, body: {because: form.because}}

@@ -118,7 +118,7 @@ impl Routes {
             insight: Some(Box::default()),
             by: None,
         };
-        is_recent.then(|| callers::attribute(&self.periods, build))
+        is_recent.then(|| callers::attribute(&self.periods, &self.noted, build))
     }
 }
 

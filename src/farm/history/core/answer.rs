@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bounds::Bounds;
 use crate::mirror::{Project, Route};
-use crate::report::{Line, Status, Step, Summary};
+use crate::report::{Deploy, Line, Status, Step, Summary};
 
 /// Sums over builds that have ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -211,6 +211,9 @@ pub struct BuildRow {
     pub commit: Option<String>,
     /// The branch or tag that its client has named.
     pub branch: Option<String>,
+    /// The deploy that its client has named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deploy: Option<Deploy>,
     /// The stage that it builds.
     pub target: Option<String>,
     /// Who built; none if it is unattributed.

@@ -64,6 +64,9 @@ pub struct Summary {
     pub commit: Option<String>,
     /// The branch or tag that its client has named.
     pub branch: Option<String>,
+    /// The deploy that its client has named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deploy: Option<Deploy>,
     /// The stage that it builds.
     pub target: Option<String>,
     /// The platforms that it builds for.
@@ -84,6 +87,18 @@ pub struct Summary {
     pub lines_left_out: u32,
     /// The vertices beyond the limit of a report.
     pub steps_left_out: u32,
+}
+
+/// The deploy of an app that a build is part of. It is the client's own word.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FarmBuildDeploy")]
+pub struct Deploy {
+    /// The app.
+    pub app: String,
+    /// The build's number in that app.
+    pub number: u32,
+    /// Who or what has started it.
+    pub by: Option<String>,
 }
 
 /// An image that a build has exported.

@@ -98,9 +98,12 @@ fn is_crowded(db: &Connection, key: &str) -> Result<bool> {
 
 fn insert(db: &Connection, entry: &Entry, project: &Project, started: i64) -> Result<()> {
     let it = &entry.row;
-    let who = it.by.as_ref().map(|by| format!("{} {}", by.provider, by.subject).to_lowercase()).unwrap_or_default();
+    let caller = it.by.as_ref().map(|by| format!("{} {}", by.provider, by.subject));
+    let deployer = it.deploy.as_ref().and_then(|deploy| deploy.by.clone());
+    let who = Vec::from_iter(caller.into_iter().chain(deployer)).join(" ").to_lowercase();
+    let app = it.deploy.as_ref().map_or("", |deploy| deploy.app.as_str());
     let texts = [&it.branch, &it.target, &it.commit, &it.error].map(|text| text.as_deref().unwrap_or_default());
-    let words = format!("{} {who} {}", projects::words(project), texts.join(" ").to_lowercase());
+    let words = format!("{} {app} {who} {}", projects::words(project), texts.join(" ").to_lowercase());
     let [duration, hit, saved] = [it.duration_ms, it.hit_percent, it.saved_ms].map(|figure| figure.unwrap_or(UNKNOWN));
     let (status, commit) = (it.status.as_str(), it.commit.as_deref().unwrap_or_default().to_lowercase());
     let values = params![it.id, it.key, status, entry.is_final, started, duration, hit, saved, commit, who, words];

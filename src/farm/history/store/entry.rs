@@ -4,7 +4,7 @@ use bko_farm_core::insight::Insight;
 use bko_farm_history_core::answer::BuildRow;
 use bko_farm_history_core::id;
 use bko_farm_history_core::mirror::Origin;
-use bko_farm_history_core::report::{Kind, Report, State, Status, Step, Summary};
+use bko_farm_history_core::report::{Deploy, Kind, Report, State, Status, Step, Summary};
 
 use super::error::{Error, Result};
 use super::sql::{self, DAY};
@@ -113,6 +113,9 @@ fn bound_summary(summary: &mut Summary, waited_ms: Option<i64>, now: i64) {
     for text in [&mut summary.commit, &mut summary.branch, &mut summary.target].into_iter().flatten() {
         cut(text, LONGEST_LABEL);
     }
+    if let Some(Deploy { app, by, .. }) = &mut summary.deploy {
+        by.iter_mut().chain([app]).for_each(|text| cut(text, LONGEST_LABEL));
+    }
     summary.insight = summary.insight.take().filter(|insight| has_ended && is_plausible(insight));
     if let (Some(insight), Some(waited_ms)) = (&mut summary.insight, waited_ms) {
         insight.charge_wait(waited_ms);
@@ -196,6 +199,7 @@ fn row(key: String, summary: &Summary, steps: &[Step], origin: &Origin) -> Build
         duration_ms: duration(summary),
         commit: summary.commit.clone(),
         branch: summary.branch.clone(),
+        deploy: summary.deploy.clone(),
         target: summary.target.clone(),
         by: origin.by.clone(),
         waited_ms: origin.waited_ms,

@@ -106,8 +106,8 @@ impl Backend for ThisFarm {
                 None => "The cache is being emptied. This continues in the background.",
             },
             Act::Remove => match self.control(Method::DELETE, format!("/projects/{key}")).await? {
-                Some(_) => "The project and its cache were removed.",
-                None => "The project and its cache are being removed. This continues in the background.",
+                Some(_) => "The builder and its cache were removed.",
+                None => "The builder and its cache are being removed. This continues in the background.",
             },
         };
         Ok(Acted { message: told.to_owned(), handle: None })

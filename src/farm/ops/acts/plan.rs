@@ -67,7 +67,7 @@ pub(super) fn plan(project: &BuildProject, act: Act, settings: &Settings, now: T
         },
         Act::Prune => request(DiscardScope::Cache, "The cache is deleted as soon as its builds have finished."),
         Act::Remove => {
-            request(DiscardScope::Project, "The project and its cache are deleted as soon as the daemon has stopped.")
+            request(DiscardScope::Project, "The builder and its cache are deleted as soon as the daemon has stopped.")
         }
     })
 }

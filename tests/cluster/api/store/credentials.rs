@@ -10,7 +10,7 @@ use bko_api_core::problem::Reason;
 use bko_api_core::rights::{Caller, Grant, Right, Role};
 use bko_api_core::tokens::NewToken;
 use bko_api_core::valid::Secret;
-use bko_api_store::{Hash, Identity, Store, Via};
+use bko_api_store::{Hash, Identity, Origin, Store, Via};
 use bko_testkit::{Cluster, Test, test};
 
 use super::{Database, add, member, reason};
@@ -34,7 +34,7 @@ async fn caller(store: &Store, secret: &Secret, via: Via) -> Result<Option<Calle
 }
 
 async fn sign_in(store: &Store) -> Result<Secret> {
-    Ok(store.start_session(&store.password_of(ADA).await?.unwrap()).await?.secret)
+    Ok(store.start_session(&store.password_of(ADA).await?.unwrap(), &Origin::default()).await?.secret)
 }
 
 async fn disable(store: &Store, disabled: bool) -> Result<()> {
@@ -62,7 +62,7 @@ async fn a_stored_session_is_taken_in_one_way_and_ends_with_its_cause(_: Arc<Clu
     let (session, old) = (sign_in(&store).await?, store.password_of(ADA).await?.unwrap());
     store.change_password(&old, "new", false).await?;
     assert_eq!(caller(&store, &session, Via::Cookie).await?, None);
-    assert_eq!(reason(store.start_session(&old).await), Some(Reason::Unauthenticated));
+    assert_eq!(reason(store.start_session(&old, &Origin::default()).await), Some(Reason::Unauthenticated));
 
     let session = sign_in(&store).await?;
     disable(&store, true).await?;
@@ -142,7 +142,10 @@ async fn a_stored_token_follows_its_owner_and_expires(_: Arc<Cluster>) -> Result
     let ada = caller(&store, &sign_in(&store).await?, Via::Cookie).await?.unwrap();
     database.sql("update failed_sign_ins set count = 1000").await?;
     assert_eq!(reason(store.add_token(&ada, &new).await), Some(Reason::TooMany));
-    assert_eq!(reason(store.start_session(&store.password_of(ADA).await?.unwrap()).await), Some(Reason::TooMany));
+    assert_eq!(
+        reason(store.start_session(&store.password_of(ADA).await?.unwrap(), &Origin::default()).await),
+        Some(Reason::TooMany)
+    );
     Ok(())
 }
 
@@ -177,19 +180,20 @@ async fn a_stored_person_follows_the_account_and_groups_of_the_provider(_: Arc<C
     store.add_team(&NewTeam { name: "ops".into(), groups: vec!["org:ops".into()], ..NewTeam::default() }).await?;
     store.grant(&admin, Some("shop"), &member(Role::Admin, "ops")).await?;
     store.grant(&admin, Some("blog"), &member(Role::User, ADA)).await?;
-    let session = store.start_provider_session(&identity("1", "Ada@X.org", "org:ops")).await?.secret;
+    let session =
+        store.start_provider_session(&identity("1", "Ada@X.org", "org:ops"), &Origin::default()).await?.secret;
     let ada = caller(&store, &session, Via::Cookie).await?.unwrap();
     assert!(ada.teams == ["ops"] && ada.may(Right::Manage, Some("shop")) && ada.may(Right::Open, Some("blog")));
 
-    store.start_provider_session(&identity("1", "new@x.org", "org")).await?;
+    store.start_provider_session(&identity("1", "new@x.org", "org"), &Origin::default()).await?;
     let moved = caller(&store, &session, Via::Cookie).await?.unwrap();
     assert_eq!((moved.actor(), &moved.id, moved.grants.len()), ("new@x.org", &ada.id, 1));
 
     let successor = identity("2", "new@x.org", "org");
-    assert_eq!(reason(store.start_provider_session(&successor).await), Some(Reason::Forbidden));
+    assert_eq!(reason(store.start_provider_session(&successor, &Origin::default()).await), Some(Reason::Forbidden));
     store.change_person(&admin, "new@x.org", &PersonChange { unlink: true, ..PersonChange::default() }, None).await?;
-    assert_eq!(store.start_provider_session(&successor).await?.email, "new@x.org");
-    let stranger = store.start_provider_session(&identity("3", "eve@x.org", "org")).await?.secret;
+    assert_eq!(store.start_provider_session(&successor, &Origin::default()).await?.email, "new@x.org");
+    let stranger = store.start_provider_session(&identity("3", "eve@x.org", "org"), &Origin::default()).await?.secret;
     assert!(caller(&store, &stranger, Via::Cookie).await?.unwrap().grants.is_empty());
     Ok(())
 }

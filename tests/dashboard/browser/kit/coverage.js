@@ -7,7 +7,7 @@ import { checked } from "./visitor.js";
 
 const SOURCE = new URL("../../../../src/", import.meta.url);
 /** The frame's own are made up for its unit tests. */
-const UNSERVED = "dashboard/";
+const UNSERVED = "console/dashboard/";
 
 /** Fails unless each page of the farm, or each of the others, was checked. */
 export function everyPageWasChecked({ ofTheFarm }) {

@@ -15,9 +15,12 @@ export default (tour) => ({
     lacks("a user's apps", apps, "No app", "tour-empty");
     mentions(await uma.visit("/apps/-/open"), "tour", "1 app");
 
+    mentions(await uma.visit("/"), "An administrator chose your password");
+
     await uma.open("/tokens/new");
+    assert.deepEqual(await uma.texts("main option"), ["No limit: all of your rights", "reader", "user", "All of your projects", "tour"]);
     await uma.submit("Create the token", { name: "the nightly export of everything to the warehouse" });
-    mentions(await uma.visit("/account"), email("uma"), "Current session", "the nightly export");
+    mentions(await uma.visit("/account"), email("uma"), "Current session", "Chrome on", "from 127.0.0.1", "the nightly export");
     mentions(await uma.visit("/account/sessions/end-others"), "What will happen");
     await uma.open("/account");
     await uma.navigates(() => uma.page.locator('main a[href$="/end"]').click());

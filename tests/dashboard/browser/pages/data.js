@@ -18,6 +18,7 @@ export default (tour) => ({
     await olga.open("/data");
     await olga.sees("keeper · uploads");
     await visit("/data", "At risk", "The cluster", "Not backed up");
+    await visit("/backups", "Data of apps is at risk");
     await visit(page, "Not backed up", "There are no backups");
     await visit(`${page}/backup`, "What will happen");
     await visit(`${page}/restore`, "What will happen");
@@ -26,6 +27,45 @@ export default (tour) => ({
     await send(`${page}/settings`, "Save the settings", { taken: "request", retention: "30d" });
     await olga.sees("Excluded");
     assert.deepEqual((await kubernetes("GET", `${VOLUMES}/uploads`)).spec.backups, { enabled: false, retention: "30d" });
+  },
+
+  async "add-ons are changed"() {
+    const { console, olga, visit, send } = tour();
+    const spec = async (name) => (await console.admin(`GET /api/projects/keeper/resources/${name}`)).spec;
+    await console.admin("POST /api/projects/keeper/resources", { kind: "Postgres", name: "db", spec: { size: "shared-m" } });
+    const db = `${APP}/resources/Postgres/db`;
+    await visit(`${db}/change`, "restarts the server");
+    await olga.submit("Save the changes", { storage: "10GB" });
+    await olga.sees("the unit Mi, Gi or Ti", "[role=alert]");
+    await send(`${db}/change`, "Save the changes", { storage: "10Gi" });
+    await send(`${db}/backup-settings`, "Save the settings", { schedule: "0 4 * * *" });
+    assert.deepEqual(await spec("Postgres/db"), { size: "shared-m", storage: "10Gi", backups: { schedule: "0 4 * * *" } });
+    await visit(`${db}/upgrade`, "the database is closed");
+    await visit(`${db}/upgrade?step=revert`, "No data is kept");
+
+    await console.admin("POST /api/projects/keeper/resources", { kind: "ObjectBucket", name: "files", spec: { maxBytes: 2048 } });
+    await visit(`${APP}/resources/ObjectBucket/files`, "Bucket files");
+    await send(`${APP}/resources/ObjectBucket/files/change`, "Save the changes", { maxBytes: "0", retentionDays: "30" });
+    assert.deepEqual(await spec("ObjectBucket/files"), { retentionDays: 30 });
+  },
+
+  async "the app is switched to another database, and to another volume"() {
+    const { console, visit, send } = tour();
+    const API = "/api/projects/keeper";
+    const spec = async () => (await kubernetes("GET", "/apis/shpyrd.io/v1alpha1/namespaces/app-keeper/apps/keeper")).spec;
+    await console.admin(`POST ${API}/resources`, { kind: "Postgres", name: "db2", spec: { size: "shared-m" } });
+    await console.admin(`POST ${API}/bindings`, { kind: "Postgres", name: "db" });
+    await visit(`${APP}/resources/Postgres/db2/attach`, "db already sets DATABASE_URL", "Switch the app to it");
+    await visit(`${APP}/resources/Postgres/db2/switch`, "stays in db");
+    await send(`${APP}/resources/Postgres/db2/switch`, "Switch the app");
+    assert.deepEqual((await spec()).bindings, [{ kind: "Postgres", name: "db2" }]);
+
+    await console.admin(`POST ${API}/volumes`, { name: "uploads2", size: "1Mi" });
+    const processes = { web: { volumes: [{ name: "uploads", path: "/data" }] } };
+    await kubernetes("PATCH", "/apis/shpyrd.io/v1alpha1/namespaces/app-keeper/apps/keeper", { spec: { processes } });
+    await visit(`${APP}/volumes/uploads2/switch`, "stays in uploads");
+    await send(`${APP}/volumes/uploads2/switch`, "Switch the app");
+    assert.deepEqual((await spec()).processes.web.volumes, [{ name: "uploads2", path: "/data" }]);
   },
 
   async "a volume whose data is missing is accepted empty"() {

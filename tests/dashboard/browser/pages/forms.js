@@ -17,19 +17,29 @@ async function refused(visitor, button, fields, words) {
 }
 
 export default (tour) => ({
-  async "a pasted .env is one release, and its values never come back"() {
+  async "a pasted .env is one release, and its stored values never come back"() {
     const { console, olga, HIDDEN, visit } = tour();
     await console.app("forms");
     await visit(`${APP}/config/paste`, "One new release");
     await refused(olga, "Set config vars", { dotenv: `A=1\nB="${HIDDEN}` }, "never closed");
-    lacks("the refusal", await olga.page.content(), HIDDEN);
+    assert.equal(await olga.page.locator("[name=dotenv]").inputValue(), `A=1\nB="${HIDDEN}`);
     await olga.submit("Set config vars", { dotenv: `# mine\nexport A=${HIDDEN}\nPORT=1\nKEY="one\ntwo"\n` });
-    mentions(await olga.text(), "2 config vars are set", "PORT is skipped");
+    mentions(await olga.text("#action-warnings"), "PORT is skipped");
+    assert.match(olga.page.url(), /\/changes\//);
+    lacks("the page of the change", await olga.page.content(), HIDDEN);
     await olga.check();
-    await olga.follow("Follow the release");
     await olga.sees("v2 is live");
     assert.deepEqual((await console.admin("GET /api/projects/forms/secrets")).names, ["A", "KEY"]);
     for (const path of ["config", "audit", "releases/2"]) lacks(path, await olga.get(`${APP}/${path}`), HIDDEN);
+  },
+
+  async "a form's button is disabled while its request is under way"() {
+    const { olga } = tour();
+    await olga.open(`${APP}/processes/web`);
+    await olga.page.evaluate(() => document.addEventListener("submit", (event) => event.preventDefault()));
+    const button = olga.page.locator("main").getByRole("button", { name: "Save" }).first();
+    await button.click();
+    await eventually("it is disabled", () => button.isDisabled());
   },
 
   async "size, command and health check are one release"() {
@@ -105,6 +115,15 @@ export default (tour) => ({
     const volumes = () => console.admin("GET /api/projects/forms/volumes");
     await eventually("nothing mounts it", async () => !(await volumes())[0].status.mountedBy?.length);
     await send(`${APP}/volumes/files/delete`, "Delete files", { name: "files" });
+    await olga.sees("Deleted files");
     await eventually("it is gone", async () => !(await volumes()).length);
+  },
+
+  async "the claim of the deleted volume is listed, and is deleted too"() {
+    const { olga, send, visit } = tour();
+    await visit(`${APP}/deleted-data`, "The deleted volume", "counts towards the quota", "Delete its data");
+    await send(`${APP}/volumes/files/delete`, "Delete files", { name: "files" });
+    await olga.sees("Deleted files");
+    await visit(`${APP}/deleted-data`, "No deleted data");
   },
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 
-import { email, kubernetes } from "../kit/console.js";
+import { App, email, kubernetes } from "../kit/console.js";
 import { eventually, mentions } from "../kit/story.js";
 
 /** 30 and 40 characters are the most that an app and an add-on may have. */
@@ -30,7 +30,6 @@ export default (tour) => {
       await person.open(`${APP}/config/paste`);
       await person.submit("Set config vars", { dotenv: `${VARIABLE}=1\n${VARIABLE}=2\nA=3` });
       await person.check();
-      await person.follow("Follow the release");
       await person.sees("v2 is live");
       await person.open(`${APP}/env/set`);
       await person.submit("Set variable", { name: `${VARIABLE}_URL`, value: `https://${HOST}/hooks/${"0123456789".repeat(9)}` });
@@ -67,23 +66,33 @@ export default (tour) => {
 
     async "a change of how it is built starts a build, which names its deployer"() {
       const { console } = tour();
+      // An app with a live release returns to that release's source after a failure. One without keeps the new source.
+      const unbuilt = new App(console, NAME.replace("1", "2"));
+      const [page, api] = [`/apps/${unbuilt.name}`, `/api/projects/${unbuilt.name}`];
+      await unbuilt.kubelet(true);
+      await console.admin("POST /api/projects?wait=true", { name: unbuilt.name });
+      await console.admin(`POST ${api}/members`, { email: email(PERSON), role: "admin" });
       const archive = "The source of the app with a long name.";
       const sha256 = createHash("sha256").update(JSON.stringify(archive)).digest("hex");
-      await console.admin(`PUT /api/sources/${NAME}/${sha256}`, archive);
-      await console.admin(`POST ${API}/deploy`, { blob: { sha256 } });
       const message = JSON.stringify({ failure: { reason: "BuildFailed", cause: "exit code 2", step: "RUN make", line: 7 } });
-      await app.play(`job-name=${NAME}-b1`, "Failed", { state: { terminated: { exitCode: 1, message } } });
-      await eventually("it has failed", async () => (await person.get(APP)).includes("last change failed"));
+      for (const one of [app, unbuilt]) {
+        await console.admin(`PUT /api/sources/${one.name}/${sha256}`, archive);
+        await console.admin(`POST /api/projects/${one.name}/deploy`, { blob: { sha256 } });
+        await one.play(`job-name=${one.name}-b1`, "Failed", { state: { terminated: { exitCode: 1, message } } });
+      }
+      await eventually("the change has failed", async () => (await person.get(APP)).includes("last change failed"));
+      await eventually("the first deploy has failed", async () => (await person.get(page)).includes("The app has failed"));
 
-      await person.open(`${APP}/settings/build`);
+      await person.open(`${page}/settings/build`);
       await person.submit("Save the settings", { target: "runtime" });
       await person.sees("Build the source");
-      await eventually("it is built again", async () => (await person.get(`${APP}/builds`)).includes("Build 2"));
-      const { items } = await kubernetes("GET", `/apis/shpyrd.io/v1alpha1/namespaces/${app.namespace}/builds`);
+      await eventually("it is built again", async () => (await person.get(`${page}/builds`)).includes("Build 2"));
+      const { items } = await kubernetes("GET", `/apis/shpyrd.io/v1alpha1/namespaces/${unbuilt.namespace}/builds`);
       assert.match(JSON.stringify(items.find(({ spec }) => spec.number === 2).spec), /"target":"runtime"/);
-      await visit(`${APP}/builds`, email(PERSON));
-      await visit(`${APP}/builds/2`, `deployed by ${email(PERSON)}`);
-      await console.admin(`POST ${API}/cancel`);
+      await visit(`${page}/builds`, email(PERSON));
+      await visit(`${page}/builds/2`, `deployed by ${email(PERSON)}`);
+      await console.admin(`POST ${api}/cancel`);
+      await console.admin(`DELETE ${api}?deleteData=true`);
       await person.leave();
     },
   };

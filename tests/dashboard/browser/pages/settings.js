@@ -84,7 +84,7 @@ export default (tour) => {
       const { olga, visit, send } = tour();
       await visit(`${APP}/quota/set`, "What will happen");
       await olga.submit("Set the limit", { resource: "requests.memory", limit: "much" });
-      mentions(await olga.text("[role=alert]"), "such as 500m of CPU");
+      mentions(await olga.text("[role=alert]"), "the unit Mi, Gi or Ti, such as 5Gi");
       await olga.submit("Set the limit", { limit: "8Gi" });
       await olga.open(`${APP}/quota/set`);
       await olga.submit("Set the limit", { other: "count/secrets", limit: "1" });

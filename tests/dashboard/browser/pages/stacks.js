@@ -21,14 +21,17 @@ export default (tour) => ({
     const web = { image, user: "root", privileged: true, ports: ["8080:8080"], environment };
     const compose = `# </textarea>"<b>\nservices:\n  web: ${JSON.stringify(web)}\n`;
     await olga.submit("Review the deploy", { compose });
-    mentions(await olga.text(), image, `${NAME}.apps.example`, "allow-root", "Not supported", "privileged");
+    mentions(await olga.text(), image, `${NAME}.apps.example`, "Allow root", "Not supported", "privileged");
     await olga.check();
+    await olga.submit("Cancel");
+    assert.equal(await olga.page.locator("[name=compose]").inputValue(), compose);
+    await olga.submit("Review the deploy");
     await olga.submit("Deploy", { "var-LICENCE": HIDDEN, "var-GREETING": "hello" });
     assert.match(olga.page.url(), /\/changes\//);
     lacks("the page of the deploy", await olga.page.content(), HIDDEN);
     assert.deepEqual((await console.admin(`GET /api/projects/${NAME}/secrets`)).names, ["GREETING", "LICENCE"]);
     await send(`/apps/${NAME}/config/set`, "Set config var", { name: "HELLO", value: "other" });
-    mentions(await olga.text(), "no process uses HELLO");
+    mentions(await olga.text("#action-warnings"), "No process uses HELLO");
 
     await visit(`/apps/${NAME}/stack`, "Nothing is selected");
     await console.admin(`DELETE /api/projects/${NAME}?deleteData=true`);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 
 import { Console, email } from "../kit/console.js";
-import { given, mentions } from "../kit/story.js";
+import { given, lacks, mentions } from "../kit/story.js";
 
 /**
  * The code of RFC 6238 that an authenticator app shows.
@@ -45,10 +45,18 @@ export default () => ({
       return key;
     };
     await setUp(otto);
+    // A reload sends the form again.
+    await otto.page.reload();
+    mentions(await otto.text(), "It succeeded the first time", "shown only once");
+    lacks("the reloaded page", await otto.text(), "expired");
     mentions(await tom.visit("/people"), "Set up two-factor authentication to continue");
     const key = await setUp(tom);
     assert.equal((await tom.texts("#recovery-codes div")).length, 10);
     await tom.follow("I have saved the codes");
+    const later = await tom.visit("/account/two-factor/confirm");
+    mentions(later, "Two-factor authentication is on", "shown only once", "Generate new recovery codes");
+    lacks("the page of the codes", later, "expired");
+    await tom.check();
 
     const phone = await console.visitor("tom");
     assert.equal(phone.address.pathname, "/auth/two-factor");

@@ -67,7 +67,7 @@ async fn sizes(world: &World) -> Result<()> {
     app(world, "pg update db --size default").await?;
     app(world, "rollback 1").await?;
     let web = world.app(APP).await?["spec"]["processes"]["web"].take();
-    ensure!(web["size"].is_null(), "the rollback has kept the size: {web}");
+    ensure!(web["size"] == "dedicated-2xl", "the rollback has changed what kubectl wrote: {web}");
     traffic.stop_without_failures(world).await
 }
 

@@ -14,7 +14,7 @@ use super::finding::{Finding, Health, LATE, starts};
 use super::{instance, stack, watch};
 use crate::api::{ProcessStatus, label};
 use crate::reconcile::context::{OBSTACLE_TIMEOUT, Pass, Step, label};
-use crate::reconcile::{order, prestart, revision, workloads};
+use crate::reconcile::{kept_images, order, prestart, revision, workloads};
 use crate::validate::{Problem, WEB};
 
 /// Judges the wanted workloads, and notes each process in the App's status.
@@ -34,7 +34,9 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
         let is_scheduled = Live(wanted).is("CronJob");
         let schedule = before.remove(name).and_then(|old| old.schedule).filter(|_| is_scheduled);
         let waiting_for = order::awaited(pass, workloads, wanted);
-        let mut status = ProcessStatus { desired, ready, schedule, waiting_for, ..ProcessStatus::default() };
+        let kept_release = kept_images::later_release(pass, name);
+        let mut status =
+            ProcessStatus { desired, ready, schedule, waiting_for, kept_release, ..ProcessStatus::default() };
         let found = match live.filter(|live| workloads::is_current(live, wanted)) {
             _ if pass.is_asleep && (name == WEB || pass.preview.is_some()) => Health::Complete,
             // The processes that it waits for tell more.

@@ -38,15 +38,15 @@ pub(super) fn of_reason(reason: &str) -> Option<String> {
         }
         "ImagePull" => {
             "run `bko-install cluster check` to see whether each node can pull images, and then `bko-install app \
-             redeploy`"
+             retry`"
         }
         "Misconfigured" | "WriteRefused" => "fix the problem in the message, or show it to the cluster's administrator",
         "DeadlineExceeded" => "if the app only needs more time, raise rollout.deadline in shpyrd.yaml",
-        "ReleaseCommandFailed" => "`bko-install app redeploy` runs the release command again",
-        "RunOnceFailed" => "fix what its log says; `bko-install app redeploy` runs the process again",
+        "ReleaseCommandFailed" => "`bko-install app retry` runs the release command again",
+        "RunOnceFailed" => "fix what its log says; `bko-install app retry` runs the process again",
         "RestorePointFailed" => {
             "`bko-install app backups` shows the state of each backup; fix the cause and run `bko-install app \
-             redeploy`, or deploy without a restore point by setting rollout.backup to false in shpyrd.yaml"
+             retry`, or deploy without a restore point by setting rollout.backup to false in shpyrd.yaml"
         }
         _ => return None,
     };

@@ -77,10 +77,9 @@ fn failure(rehearsal: &Rehearsal, release: u32) -> RolloutFailure {
 fn hold(pass: &mut Pass<'_>, rehearsal: &Rehearsal, release: u32) -> State {
     let own = rehearsal.spec.number;
     let Some(who) = pass.annotation(annotation::ACCEPT).strip_prefix(&rehearsal.acceptance_by("")) else {
-        let back =
-            pass.status.live_release.map(|live| format!(", or discard it with `bko-install app rollback {live}`"));
-        let hint =
-            format!("continue the release with `bko-install app rehearsals accept r{own}`{}", back.unwrap_or_default());
+        let hint = format!(
+            "continue the release with `bko-install app rehearsals accept r{own}`, or end it with `bko-install app cancel`"
+        );
         let message = format!("v{release} is held by its rehearsal r{own}: {}", rehearsal.message());
         return State { hint: Some(hint), ..State::new(AppPhase::Pending, WAITING_FOR_ACCEPTANCE, message) };
     };

@@ -1,6 +1,7 @@
 //! Whole passes over the app `shop`, whose writes are taken into what the next one observes.
 
 mod access;
+mod attempts;
 mod closed_port;
 mod commits;
 mod config_vars;
@@ -17,6 +18,7 @@ mod paused;
 mod pod_defaults;
 mod policies;
 mod policy_wait;
+mod predictions;
 mod previews;
 mod process_builds;
 mod process_images;
@@ -24,6 +26,7 @@ mod promotion;
 mod pull;
 mod rehearsal_request;
 mod rehearsals;
+mod requests;
 mod restore_points;
 mod restored;
 mod rollback_config;

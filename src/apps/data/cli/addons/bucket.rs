@@ -54,10 +54,8 @@ pub(crate) struct Settings {
     wait: WaitArgs,
 }
 
-/// A bare number is taken for a missing unit.
-fn bytes(text: &str) -> Result<i64, &'static str> {
-    let bytes = quantity::millis(text).and_then(|millis| i64::try_from(millis / 1000).ok());
-    bytes.filter(|bytes| *bytes >= 1 << 10).ok_or("expected a size of at least 1Ki, such as 10Gi")
+fn bytes(text: &str) -> Result<i64, String> {
+    i64::try_from(quantity::bytes(text, 1000 << 10)? / 1000).map_err(|_| "expected less than 8Ei".to_owned())
 }
 
 impl Settings {

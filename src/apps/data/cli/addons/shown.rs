@@ -1,8 +1,6 @@
 //! Add-ons and backups as people read them. Shell, for the clock alone.
 
-use bko_apps_core::api::{BACKUPS, BucketStatus, DatabaseBackup, PostgresSpec, PostgresStatus, RedisSpec};
-use bko_apps_core::bindings::AddonKind;
-use bko_apps_data_core::postgres::Provider;
+use bko_apps_core::api::{BACKUPS, BucketStatus, DatabaseBackup, PostgresStatus};
 use bko_base::{json, quantity, table};
 use serde_json::Value;
 
@@ -82,23 +80,14 @@ pub(super) fn one(addon: &Resource) -> String {
 pub(crate) fn backups(all: &[DatabaseBackup]) -> String {
     let row = |one: &DatabaseBackup| {
         let (size, age) = (cell(one.bytes.map(bytes)), age(one.started_at.as_ref()));
-        [one.name.clone(), one.phase.clone(), size, age, one.message.clone().unwrap_or_default()]
+        let origin = if one.of_deleted { "of a deleted one with this name: " } else { "" };
+        [
+            one.name.clone(),
+            one.phase.clone(),
+            size,
+            age,
+            format!("{origin}{}", one.message.as_deref().unwrap_or_default()),
+        ]
     };
     table::plain(["BACKUP", "PHASE", "SIZE", "AGE", "RESULT"], all.iter().map(row))
-}
-
-pub(super) fn deleted(addon: &Resource, with_data: bool, is_gone: bool) -> String {
-    let Resource { kind, name, .. } = addon;
-    let (done, verb) = (if is_gone { "Deleted" } else { "Deleting" }, kind.verb());
-    let is_cache = *kind == AddonKind::Redis && !addon.spec_as::<RedisSpec>().persistent;
-    match Provider::named(addon.spec_as::<PostgresSpec>().provider.as_deref()) {
-        Some(Provider::External) => {
-            format!("{done} {kind} {name}. The external database and its data were not deleted.")
-        }
-        _ if with_data || is_cache => format!("{done} {kind} {name}, with its data."),
-        _ => format!(
-            "{done} {kind} {name}. Its data is kept; to get it back, run `bko-install app {verb} create {name}` \
-                 with the same settings."
-        ),
-    }
 }

@@ -61,7 +61,8 @@ async fn refuse_what_cannot_move(app: &Backend, kind: AddonKind, old: &str, new:
         return Err(refused(why).hint(hint));
     }
     let (info, releases) = tokio::try_join!(app.info(), app.call(LIST_RELEASES, &[]).send())?;
-    switches::refuse_failed_code(info.live.as_ref(), releases.first())
+    let base = releases.iter().find(|release| Some(release.spec.number) == info.status.base_release());
+    switches::refuse_failed_code(info.live.as_ref(), base)
 }
 
 /// At a terminal, asks whether a deploy may move variables to other add-ons. Elsewhere the deploy is refused later.

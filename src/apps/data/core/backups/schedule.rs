@@ -40,7 +40,7 @@ impl Schedule {
             let delay = SignedDuration::from_mins(i64::from(Sha256::digest(identity)[0]) * 60 / 256);
             return Ok(Self { cron: DEFAULT_SCHEDULE.into(), delay });
         };
-        cron::check(&cron).map_err(|why| format!("backups.schedule {cron:?}: {why}"))?;
+        cron::check(&cron).map_err(|why| format!("backups.schedule: {cron:?} is not valid: {why}"))?;
         Ok(Self { cron, delay: SignedDuration::ZERO })
     }
 
@@ -85,7 +85,7 @@ pub(super) fn retention_hours(backups: &DataBackups) -> Result<u32, String> {
         .into_iter()
         .find_map(|(unit, hours)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(hours));
     hours.filter(|hours| (1..=LONGEST_RETENTION_HOURS).contains(hours)).ok_or_else(|| {
-        format!("backups.retention {text:?}: expected hours, days or weeks from 1h to 3650d, such as \"14d\"")
+        format!("backups.retention: expected hours, days or weeks from 1h to 3650d, such as \"14d\", found {text:?}")
     })
 }
 
@@ -93,7 +93,7 @@ pub(super) fn retention_hours(backups: &DataBackups) -> Result<u32, String> {
 pub(super) fn disk_gibibytes(disk_space: Option<&str>) -> Result<Option<u128>, String> {
     let Some(text) = disk_space else { return Ok(None) };
     let bytes = Quantity::parse(text).map(Quantity::units).filter(|bytes| (1 << 30..=1 << 46).contains(bytes));
-    let want = || format!("backups.diskSpace {text:?}: expected 1Gi to 64Ti, with a unit as in 100Gi");
+    let want = || format!("backups.diskSpace: expected 1Gi to 64Ti, with the unit Gi or Ti, found {text:?}");
     bytes.map(|bytes| Some(bytes.div_ceil(1 << 30))).ok_or_else(want)
 }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::DatabaseBackup;
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
 use jiff::{SignedDuration, Timestamp};
@@ -132,6 +133,30 @@ impl Listing {
         all.into_values().rev().collect()
     }
 
+    /// The backups under the name of an object, the newest first. Those from before its creation are marked as a deleted
+    /// object's, unless it was restored under its own name, as after the loss of a cluster.
+    pub fn backups_of(&self, source: &BackupSource) -> Vec<DatabaseBackup> {
+        let is_continued = source.recovery.is_some() && !source.is_copy();
+        let created = source.metadata.creation_timestamp.as_ref().filter(|_| !is_continued);
+        let mut all = self.backups(source.kind, source.name(), source.data.backups.clone());
+        for backup in &mut all {
+            let is_older = created.zip(backup.started_at.as_ref()).is_some_and(|(created, begun)| begun.0 < created.0);
+            backup.of_deleted = is_older && source.data.backups.iter().all(|own| own.name != backup.name);
+        }
+        all
+    }
+
+    /// The kind and the name of all data that has backups.
+    pub fn names(&self) -> Vec<(DataKind, &str)> {
+        let postgres = self.databases.keys().map(|name| (DataKind::Postgres, name.as_str()));
+        let mariadbs = self.mariadbs.keys().map(|name| (DataKind::MariaDb, name.as_str()));
+        let others = self.data.keys().filter_map(|key| {
+            let (kind, name) = key.split_once('/')?;
+            Some((DataKind::from_name(kind)?, name))
+        });
+        postgres.chain(mariadbs).chain(others).collect()
+    }
+
     /// Whether the location was read after this run had ended. A status has whole seconds.
     fn knows(&self, run: &DatabaseBackup) -> bool {
         let times = self.listed_at.zip(run.ended_at.as_ref());
@@ -148,6 +173,23 @@ mod tests {
     fn backup(name: &str, phase: &str, ended: Option<i64>) -> DatabaseBackup {
         let ended_at = ended.map(|second| Time(Timestamp::from_second(second).unwrap()));
         DatabaseBackup { name: name.into(), phase: phase.into(), ended_at, ..DatabaseBackup::default() }
+    }
+
+    #[test]
+    fn backups_from_before_an_object_are_a_deleted_ones_unless_it_was_restored_under_its_own_name() {
+        let at = |day: u8| format!("2026-03-0{day}T02:00:00Z");
+        let dumps = [3, 1].map(|day| serde_json::json!({"name": at(day), "phase": PROVED, "startedAt": at(day)}));
+        let listing: Listing = bko_base::json::from_value(&serde_json::json!({"mariadbs": {"blog": dumps}})).unwrap();
+        let marks = |from: Option<&str>| {
+            let object = serde_json::json!({
+                "metadata": {"name": "blog", "creationTimestamp": at(2)},
+                "spec": {"recovery": from.map(|from| serde_json::json!({"from": from}))},
+            });
+            let source = BackupSource::read(DataKind::MariaDb, &object).unwrap();
+            Vec::from_iter(listing.backups_of(&source).iter().map(|backup| backup.of_deleted))
+        };
+        assert_eq!([None, Some("other"), Some("blog")].map(marks), [[false, true], [false, true], [false, false]]);
+        assert_eq!(listing.names(), [(DataKind::MariaDb, "blog")]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use bko_apps_core::api::{annotation, label};
 use bko_apps_core::bindings::AddonKind::{self, ObjectBucket};
+use bko_apps_core::deletion::Deletion;
 use bko_apps_data_core::names::FINALIZER;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -9,22 +10,20 @@ use kube::api::{DeleteParams, DynamicObject, PostParams};
 use serde_json::json;
 
 use super::{get, objects_of};
+use crate::data::ops::deletion::Target;
 use crate::data::ops::objects::{annotate, api, find, request};
 use crate::ops::context::{Context, Outcome, Reason, because, refused, unless, until};
 use crate::ops::event::Event;
 
-/// Deletes one that is not bound. It is gone once the controller has dealt with its data.
-pub async fn delete(ctx: &Context, kind: AddonKind, name: &str, delete_data: bool) -> Outcome {
+/// Deletes one that is not bound, and returns what that does. It is gone once the controller has dealt with its data.
+pub async fn delete(ctx: &Context, kind: AddonKind, name: &str, delete_data: bool) -> Outcome<Deletion> {
     let addon = get(ctx, kind, name).await?;
     if addon.attached {
         let failure = refused(format!("{kind} {name} is attached to {}", ctx.name));
         return Err(failure.hint(format!("run `bko-install app detach {name} -a {}` first", ctx.name)));
     }
-    if !delete_data && addon.spec.get("deletionPolicy").is_some_and(|policy| policy == "Delete") {
-        let failure = refused(format!("{kind} {name} has the deletionPolicy Delete, so its data would be deleted too"));
-        return Err(failure.hint("pass --delete-data, or change the policy"));
-    }
-    remove(ctx, kind, name, delete_data).await
+    let deletion = Target::read(ctx, kind.into(), name).await?.plan(delete_data)?;
+    remove(ctx, kind, name, delete_data).await.map(|()| deletion)
 }
 
 async fn remove(ctx: &Context, kind: AddonKind, name: &str, delete_data: bool) -> Outcome {

@@ -96,7 +96,9 @@ impl Server {
         // The server's home is read-only.
         if self.kind == AddonKind::MariaDb {
             let options = "--default-character-set=utf8mb4 --database=app";
-            let script = format!("MYSQL_HISTFILE=/dev/null exec mariadb {LOCAL_ARGUMENTS} {options} \"$@\"");
+            // The client's line editor drops typed characters that its locale lacks, whatever the character set.
+            let environment = "LC_ALL=C.UTF-8 MYSQL_HISTFILE=/dev/null";
+            let script = format!("{environment} exec mariadb {LOCAL_ARGUMENTS} {options} \"$@\"");
             return self.script(&script, arguments);
         }
         self.script(&format!("PSQL_HISTORY=/dev/null exec {} \"$@\"", self.client), arguments)
@@ -115,5 +117,21 @@ impl Server {
 
     pub(super) fn script(&self, text: &str, arguments: Vec<String>) -> Vec<String> {
         in_shell(&format!("{}{text}", self.prelude), arguments)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_client_of_mariadb_reads_and_sends_all_of_unicode() {
+        let (pod, container) = (String::new(), String::new());
+        let server = Server { pod, container, kind: AddonKind::MariaDb, client: "mariadb", prelude: "" };
+        let command = server.client(Vec::new()).join(" ");
+        assert!(
+            command.contains("LC_ALL=C.UTF-8 ") && command.contains("--default-character-set=utf8mb4"),
+            "{command}"
+        );
     }
 }

@@ -25,7 +25,7 @@ use crate::projects::ops::lifecycle;
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ResourceSettings {
-    /// Fields of its kind's spec. In a change, the others stay, and `null` brings back a default.
+    /// Fields of its kind's spec. In a change, the others stay, and `null` or `""` brings back a default.
     #[serde(default)]
     pub spec: Map<String, Value>,
     /// For a database that runs elsewhere. It is kept in a Secret, and no answer holds it.
@@ -65,7 +65,7 @@ pub(crate) async fn create(ctx: &Context, new: NewResource) -> Outcome<Resource>
     let (kind, name, secrets) = (new.kind, &new.name, Secrets { url: new.url, ..Secrets::default() });
     names::check(name).map_err(|why| usage(format!("name: {why}")))?;
     secrets.check()?;
-    let spec = merged(ctx, kind, name, json!({}), &secrets.with_reference(name, new.spec)).await?;
+    let spec = merged(ctx, kind, json!({}), &secrets.with_reference(name, new.spec)).await?;
     let app = ctx.app().await?;
     lifecycle::renew_roles(ctx).await;
     if find(ctx, kind.into(), name).await?.is_some() {
@@ -100,7 +100,11 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
     for (kind, binding) in bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, binding))) {
         let name = &binding.name;
         if find(ctx, kind.into(), name).await?.is_none() {
-            create(ctx, NewResource { kind, name: name.clone(), spec: binding.new_spec(), url: None }).await?;
+            let spec = binding.new_spec();
+            // A deploy may create several, so its error names the add-on.
+            let checked = check(kind, &Value::Object(spec.clone()), ctx.config().await.ok().as_ref());
+            checked.map_err(|why| usage(format!("{binding}: {why}")))?;
+            create(ctx, NewResource { kind, name: name.clone(), spec, url: None }).await?;
             let more = if kind == AddonKind::Redis { ", and with a persistent disk" } else { "" };
             ctx.emit(Event::Step(format!("Created {kind} {name} with the defaults{more}")));
         }
@@ -114,8 +118,9 @@ pub(crate) async fn update(ctx: &Context, kind: AddonKind, name: &str, change: R
     let (old, secrets) = (existing(ctx, kind.into(), name).await?, Secrets { url, backup_url, backup_ca });
     secrets.check_for(&Resource::new(kind, &old, &[]))?;
     secrets.check()?;
-    let fields = secrets.with_reference(name, fields);
-    let spec = merged(ctx, kind, name, old.data["spec"].clone(), &fields).await?;
+    let mut fields = secrets.with_reference(name, fields);
+    clear_empty_texts(&mut fields);
+    let spec = merged(ctx, kind, old.data["spec"].clone(), &fields).await?;
     if ["size", "instances"].iter().any(|field| fields.get(*field).is_some()) {
         crate::settings::ops::fit::check_addon(ctx, kind, name, &spec, &status(&old).servers).await?;
     }
@@ -133,10 +138,19 @@ pub(crate) async fn update(ctx: &Context, kind: AddonKind, name: &str, change: R
     Ok(Resource::new(kind, &patch(ctx, kind.into(), name, change).await?, &bindings(ctx).await?))
 }
 
+/// Makes a merge patch remove each field whose text is empty, which is how a form asks for the default.
+pub(crate) fn clear_empty_texts(patch: &mut Value) {
+    match patch {
+        Value::Object(fields) => fields.values_mut().for_each(clear_empty_texts),
+        other if other.as_str() == Some("") => *other = Value::Null,
+        _ => {}
+    }
+}
+
 /// Applies the merge patch `fields` to a spec, and checks the result.
-async fn merged(ctx: &Context, kind: AddonKind, name: &str, mut spec: Value, fields: &Value) -> Outcome<Value> {
+async fn merged(ctx: &Context, kind: AddonKind, mut spec: Value, fields: &Value) -> Outcome<Value> {
     merge(&mut spec, fields);
-    check(kind, &spec, ctx.config().await.ok().as_ref()).map_err(|why| usage(format!("{kind} {name}: {why}")))?;
+    check(kind, &spec, ctx.config().await.ok().as_ref()).map_err(usage)?;
     Ok(spec)
 }
 
@@ -198,11 +212,21 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_text_brings_back_the_default() {
+        let mut spec = json!({"size": "small", "maxBytes": 2048, "backups": {"schedule": "0 2 * * *"}});
+        let mut change = json!({"size": "", "maxBytes": "", "backups": {"schedule": "", "retention": "7d"}});
+        clear_empty_texts(&mut change);
+        merge(&mut spec, &change);
+        assert_eq!(spec, json!({"backups": {"retention": "7d"}}));
+    }
+
+    #[test]
     fn what_would_stop_backups_or_their_retention_is_refused() {
         for kind in AddonKind::ALL {
             let checked = |field: &str, text: &str| check(kind, &json!({"backups": {field: text}}), None);
             for (field, text) in [("schedule", "daily"), ("schedule", "61 25 * * *"), ("retention", "7")] {
-                assert!(checked(field, text).unwrap_err().starts_with(&format!("backups.{field} {text:?}: ")));
+                let fault = checked(field, text).unwrap_err();
+                assert!(fault.starts_with(&format!("backups.{field}: ")) && fault.contains(&format!("{text:?}")));
             }
             assert_eq!([checked("schedule", "30 */6 * * *"), checked("retention", "7d")], [Ok(()), Ok(())]);
         }

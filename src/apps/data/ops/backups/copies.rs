@@ -2,13 +2,15 @@
 
 use bko_apps_core::api::{RESTORED_EARLIER, Recovery, Release};
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_core::restoration::NameUse;
 use bko_apps_core::restore_point::{LONGEST_NAME, Moves, copy_name};
 use bko_apps_core::update_point::SavedData;
 use bko_apps_core::{project, volume_moves};
 use bko_base::{condition, json};
 use kube::api::DynamicObject;
 
-use super::restore::{self, Restore, has_database_secret};
+use super::restore::target::name_use;
+use super::restore::{self, Restore};
 use super::update_backups::kind;
 use crate::data::ops::addons;
 use crate::data::ops::objects::{find, status};
@@ -55,7 +57,7 @@ pub(crate) async fn copy(
             if is_sound_copy(&other, &wanted) && !was_used(releases, kind, &name) {
                 return Ok(name);
             }
-        } else if !is_bound && !has_database_secret(ctx, kind, &name).await? {
+        } else if !is_bound && name_use(ctx, kind, &name).await? == NameUse::Free {
             restore::start(ctx, kind, from, Restore { name: name.clone(), ..restore }).await?;
             return Ok(name);
         }
@@ -63,8 +65,7 @@ pub(crate) async fn copy(
     let first = copy_name(from, longest, number, 1);
     let failure =
         refused(format!("{MAX_NAME_ATTEMPTS} copies with names such as {first} already exist, which is the limit"));
-    let flag = if kind.is_database() { " --delete-data" } else { "" };
-    Err(failure.hint(format!("delete one with `bko-install app {} delete NAME{flag}`", kind.verb())))
+    Err(failure.hint(format!("delete one with `bko-install app {} delete NAME --delete-data`", kind.verb())))
 }
 
 /// Whether an existing copy can be reused. One whose restore has failed or stopped at an earlier time cannot: the

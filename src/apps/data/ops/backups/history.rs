@@ -9,14 +9,14 @@ use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::backups::dump::LOG;
 use bko_apps_data_core::dump::listing::{Listing, REQUEST, SECRET};
 use bko_apps_data_core::dump::log::Span;
-use bko_apps_data_core::dump::{PROVED, SEED_SECRET};
+use bko_apps_data_core::dump::{PROVED, SEED_SECRET, UNPROVED};
 use bko_base::{condition, json};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use serde::{Deserialize, Serialize};
 
-use super::refuse_cache;
+use super::{refuse_cache, source};
 use crate::data::ops::addons::Resource;
 use crate::data::ops::objects::{absent, annotation_patch, find};
 use crate::ops::context::{Context, Outcome, uuid};
@@ -70,7 +70,10 @@ impl History {
 
     /// The backups of `name`, the newest first. Its object, if it exists, adds the running and the failed ones.
     pub(super) fn backups(&self, name: &str, object: Option<&DynamicObject>) -> Vec<DatabaseBackup> {
-        self.listing.backups(self.kind, name, object.map(runs).unwrap_or_default())
+        match object.and_then(|object| source(self.kind, object).ok()) {
+            Some(source) => self.listing.backups_of(&source),
+            None => self.listing.stored(self.kind, name).to_vec(),
+        }
     }
 
     /// The listing with the dumps and logs of this kind alone. It is empty unless the kind is a database.
@@ -113,13 +116,37 @@ pub async fn list(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Vec<Data
     }
 }
 
+/// The backups under a name that can be restored, the newest first. For a deleted object the location is read again,
+/// since no status lists its newest ones.
+pub(crate) async fn restorable(
+    ctx: &Context,
+    kind: DataKind,
+    name: &str,
+    object: Option<&DynamicObject>,
+) -> Vec<DatabaseBackup> {
+    let history = if object.is_some() { History::last(ctx, kind).await } else { History::refreshed(ctx, kind).await };
+    let mut all = history.backups(name, object);
+    all.retain(|backup| [PROVED, UNPROVED].contains(&backup.phase.as_str()));
+    all
+}
+
+/// The listing of all kinds of data, and why it may be out of date.
+pub(crate) async fn listing(ctx: &Context, should_refresh: bool) -> (Listing, Option<String>) {
+    if should_refresh {
+        refresh(ctx).await;
+    }
+    let history = History::last(ctx, DataKind::Volume).await;
+    let warning = history.warning();
+    (history.listing, warning)
+}
+
 /// Puts the last listing into the status of a database.
-pub(crate) async fn complete(ctx: &Context, mut database: Resource) -> Resource {
+pub(crate) async fn complete(ctx: &Context, mut database: Resource, object: &DynamicObject) -> Resource {
     let history = History::last(ctx, database.kind.into()).await;
     let listing = &history.listing;
     if listing.listed_at.is_some() {
-        let all = listing.backups(history.kind, &database.name, database.status_as::<DataStatus>().backups);
-        match all.iter().find(|backup| backup.phase == PROVED) {
+        let all = history.backups(&database.name, Some(object));
+        match all.iter().find(|backup| backup.phase == PROVED && !backup.of_deleted) {
             Some(newest) => database.status.insert("lastGoodBackup".into(), json::to_value(&newest.started_at)),
             None => database.status.remove("lastGoodBackup"),
         };

@@ -3,15 +3,16 @@
 mod availability;
 mod bodies;
 mod copied_spec;
+pub(crate) mod target;
 
 use bko_apps_core::api::Recovery;
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_core::restoration::Effect;
 use bko_apps_data_core::postgres::{self, Provider};
 use bko_apps_data_core::{dump, names};
 use bko_base::clock::Clock;
 use bko_base::{dns, json, point_in_time};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::Secret;
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
 
@@ -19,7 +20,7 @@ pub(super) use self::availability::require_snapshot;
 pub(crate) use self::bodies::DataRestore;
 pub use self::bodies::DatabaseRestore;
 pub(crate) use self::copied_spec::with_extensions;
-use super::{awaits_restore, lost};
+use super::lost;
 use crate::data::ops::addons::spec::{self, NewResource};
 use crate::data::ops::objects::{absent, find, patch, status};
 use crate::data::ops::volumes;
@@ -75,22 +76,9 @@ impl Restore {
         Ok(time)
     }
 
-    /// Refuses a restore under the original's own name, unless that overwrites no data.
-    fn check_own_name(&self, kind: DataKind, original: Option<&DynamicObject>) -> Outcome {
+    /// Checks a restore into the original itself, which has no data.
+    fn check_in_place(&self, kind: DataKind, original: &DynamicObject) -> Outcome {
         let (name, verb) = (&self.name, kind.verb());
-        let refusal =
-            |why: String| because(Reason::Refused, why).hint(format!("choose another name, such as {name}-restored"));
-        // A restore of the cluster leaves a database waiting for its own backups.
-        let awaits_itself = |it: &DynamicObject| awaits_restore(it) && it.data["spec"]["recovery"]["from"] == *name;
-        let original = match original {
-            Some(object) if lost::is_lost(object) || (kind.is_database() && awaits_itself(object)) => object,
-            None if kind.is_database() => return Ok(()),
-            Some(_) if kind.is_database() => {
-                return Err(refusal(format!("a restore creates a new database, but {name} already exists")));
-            }
-            // Data that was kept would stay, and pass for the backup.
-            _ => return Err(refusal(format!("a restore creates a new {kind}, and cannot overwrite an existing one"))),
-        };
         if self.storage.is_some() || self.version.is_some() || self.engine.is_some() || !self.extensions.is_empty() {
             let mut failure =
                 usage(format!("{name} already exists, so you can only choose which backup is restored into it"));
@@ -123,19 +111,21 @@ pub(crate) async fn start(ctx: &Context, kind: DataKind, from: &str, mut restore
     let time = restore.check(kind, from)?;
     let original = find(ctx, kind, from).await?;
     let (original, backup, skip_errors) = (original.as_ref(), restore.backup.clone(), restore.skip_errors);
-    if restore.name == from {
-        restore.check_own_name(kind, original)?;
+    let effect = target::decide(ctx, kind, from, &restore.name).await?;
+    let in_place = original.filter(|_| effect != Effect::Creates);
+    if let Some(original) = in_place {
+        restore.check_in_place(kind, original)?;
     }
     if kind.is_database() {
-        refuse_kept_disk(ctx, kind, &restore.name).await?;
+        names::check(&restore.name).map_err(|why| usage(format!("name: {why}")))?;
         availability::require_dump(ctx, (kind, from), original, (backup.as_deref(), time)).await?;
     } else {
         require_snapshot(ctx, (kind, from), original, (backup.as_deref(), time)).await?;
     }
-    if let Some(original) = original.filter(|_| restore.name == from) {
+    if in_place.is_some() {
         // The nulls remove what an earlier restore has set.
         let recovery = json!({"from": from, "backup": backup, "targetTime": time, "skipErrors": skip_errors});
-        if lost::is_lost(original) {
+        if effect == Effect::ReplacesDisk {
             return lost::answer(ctx, kind, from, recovery).await;
         }
         return patch(ctx, kind, from, json!({"spec": {"recovery": recovery}})).await.map(drop);
@@ -151,24 +141,4 @@ pub(crate) async fn start(ctx: &Context, kind: DataKind, from: &str, mut restore
         Some(kind) => spec::create(ctx, NewResource { kind, name: restore.name, spec, url: None }).await.map(drop),
         None => volumes::create(ctx, &restore.name, json::from_value(&Value::Object(spec))?, false).await.map(drop),
     }
-}
-
-/// Whether a database of this name exists, or has left its disk. Its Secret stays for as long as the disk.
-pub(super) async fn has_database_secret(ctx: &Context, kind: DataKind, name: &str) -> Outcome<bool> {
-    let Some(kind) = kind.addon().filter(|kind| kind.is_database()) else { return Ok(false) };
-    Ok(ctx.get::<Secret>(&names::database_secret(kind, name)).await?.is_some())
-}
-
-/// Refuses a restore onto the disk that a deleted database has left. Such a restore would fail or, under the database's
-/// own name, present the old data as the backup.
-async fn refuse_kept_disk(ctx: &Context, kind: DataKind, name: &str) -> Outcome {
-    names::check(name).map_err(|why| usage(format!("name: {why}")))?;
-    if !has_database_secret(ctx, kind, name).await? || find(ctx, kind, name).await?.is_some() {
-        return Ok(());
-    }
-    let why = format!("the disk of the deleted database {name} still exists, and a restore never overwrites data");
-    let verb = kind.verb();
-    let hint =
-        format!("choose another name, or get the data on that disk back with `bko-install app {verb} create {name}`");
-    Err(because(Reason::Refused, why).hint(hint))
 }

@@ -107,7 +107,7 @@ impl Judge<'_> {
         let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
         let log = condition::find(conditions, LOG).filter(|log| log.reason != "NotSupported");
         let dumped_at = self.here(data.last_good_backup.as_ref(), conditions);
-        let verdict = match restoring(source.recovery.is_some(), source.phase.as_deref(), conditions) {
+        let verdict = match restoring(source, self.app) {
             Some(verdict) => verdict,
             None if source.is_opted_out(None) => {
                 (State::Excluded, "hosted externally, with no backup schedule here".into())
@@ -147,7 +147,7 @@ impl Judge<'_> {
         let (kind, BackupSource { metadata, conditions, data, .. }) = (source.kind, source);
         let reason = condition::find(conditions, BACKUPS).map(|backups| backups.reason.as_str());
         let excluded = |why: &str| (State::Excluded, why.to_owned());
-        let restoring = restoring(source.recovery.is_some(), source.phase.as_deref(), conditions);
+        let restoring = restoring(source, self.app);
         let proved_at = self.here(data.last_good_backup.as_ref(), conditions);
         let had_data = data.last_good_backup.is_some() || whereabouts::moved_at(conditions).is_some();
         let is_preview = self.app.is_some_and(|app| preview::parent(&app.metadata).is_some());
@@ -200,13 +200,17 @@ fn since(metadata: &ObjectMeta, conditions: &[Condition], backups: &[DatabaseBac
 }
 
 /// The verdict on data that has lost its disk, or does not hold yet what its `spec.recovery` names.
-fn restoring(has_recovery: bool, phase: Option<&str>, conditions: &[Condition]) -> Option<Verdict> {
+fn restoring(source: &BackupSource, app: Option<&App>) -> Option<Verdict> {
+    let (phase, conditions) = (source.phase.as_deref(), &source.conditions);
     if let Some(loss) = data_loss::find(conditions).filter(|_| phase == Some("Failed")) {
         return Some((State::Missing, loss.message.clone()));
     }
-    (has_recovery && !condition::is_true(conditions, RESTORED)).then(|| match phase {
+    (source.recovery.is_some() && !condition::is_true(conditions, RESTORED)).then(|| match phase {
         Some("Failed") => (State::Missing, ready(conditions).1.into()),
-        None => (State::Waiting, "the restore has not started; a volume is restored only while its app exists".into()),
+        None if source.kind == DataKind::Volume && app.is_none() => {
+            (State::Waiting, "the restore has not started; a volume is restored only while its app exists".into())
+        }
+        None => (State::Waiting, "the restore is about to start".into()),
         Some(_) => (State::Waiting, "a restore is in progress".into()),
     })
 }

@@ -54,7 +54,7 @@ impl Catalog {
         let (file, out) = (farm.write("catalog/Dockerfile", &text)?, farm.path("descriptors"));
         let words = [option("--output=type=local,dest", &out), option("--file", file), farm.path("catalog").into()];
         let ended = farm.build(&words).await?;
-        push::count(report, ended.progress.steps());
+        push::count(report, &ended.progress);
         ended.result().map_err(super::explain)?;
 
         // What cannot be read here, the lifecycle cannot run.

@@ -1,9 +1,12 @@
 //! Whether a request has succeeded or failed, by the status of its App. Shell.
 
-use bko_apps_core::api::{AccessMode, App, AppPhase, AppStatus, Process, Volume, WAITING_FOR_ACCEPTANCE};
+use bko_apps_core::api::{App, AppPhase, AppStatus, Process, Volume, WAITING_FOR_ACCEPTANCE};
+use bko_apps_core::attempt::Attempt;
 use bko_apps_core::claims::STOPPED_FOR_DISK;
+use bko_apps_core::reconcile::unshared_volume;
 
 use super::{Before, Problem, Request};
+use crate::deploy::ops::retry::shown_attempt;
 use crate::ops::context::{Outcome, ready};
 
 impl Request {
@@ -28,10 +31,20 @@ impl Request {
             (AppPhase::Failed | AppPhase::Running, _) if self.is_scaling(status) => self.scaled(app, status).await,
             // Nor is it that of a change that needs no release.
             (AppPhase::Failed, _) if changes_nothing => Some(None),
+            (AppPhase::Failed, _) if self.is_after_failure(app, status) => Some(None),
             (AppPhase::Failed, _) => failure,
             (AppPhase::Running | AppPhase::Sleeping, _) => Some(self.overtaken(app, status).await?),
             _ => None,
         })
+    }
+
+    /// Whether the status tells of a change that was undone before this request, which has made nothing of its own.
+    fn is_after_failure(&self, app: &App, status: &AppStatus) -> bool {
+        let is_earlier =
+            |failed: Attempt| failed.request != self.token && failed.latest_release == status.latest_release;
+        self.is_latest(app)
+            && status.latest_release == self.before.latest_release
+            && shown_attempt(app).is_some_and(is_earlier)
     }
 
     fn is_scaling(&self, status: &AppStatus) -> bool {
@@ -62,13 +75,8 @@ impl Request {
     /// A volume that holds a process to one instance.
     async fn unshared_volume(&self, status: &AppStatus, process: &str) -> Option<String> {
         let release = self.ctx.release(status.target_release).await.ok()??;
-        for mount in &release.spec.processes.get(process)?.volumes {
-            let volume = self.ctx.get::<Volume>(&mount.name).await.ok().flatten();
-            if volume.is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce) {
-                return Some(mount.name.clone());
-            }
-        }
-        None
+        let volumes = self.ctx.list::<Volume>("").await.ok()?;
+        unshared_volume(release.spec.processes.get(process)?, &volumes).map(str::to_owned)
     }
 
     /// Why what runs is not what this deploy asked for, if a later request has made it so.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::api::App;
 use bko_apps_core::api::annotation::{self, BOUND_AT, DEPLOYED_AT, REBUILD_AT, RESIZED_AT, RESTARTED_AT, ROLLBACK_TO};
+use bko_apps_core::api::{App, RequestResult};
 use kube::ResourceExt as _;
 
 use super::Request;
@@ -20,12 +20,14 @@ pub(crate) struct Standing {
     pub(crate) build: Option<u32>,
     pub(crate) release: Option<u32>,
     pub(crate) ending: Option<Ending>,
+    /// Whether a later request has been written.
+    pub(crate) is_earlier: bool,
 }
 
 pub(crate) enum Ending {
     Succeeded,
     Failed(Cause),
-    /// The App speaks of a later request.
+    /// A later request has replaced it before its end, or its result is no longer kept.
     Superseded,
 }
 
@@ -46,14 +48,44 @@ impl Request {
             _ if self.goal.counts.is_empty() => "config",
             _ => "scale",
         };
-        let new = |latest: Option<u32>, before| latest.filter(|_| latest > before && self.is_latest(&now.app));
+        let is_earlier = !self.is_latest(&now.app);
+        let result = now.status.requests.iter().find(|result| is_earlier && result.request == self.token);
+        let (build, release) = match result {
+            Some(result) => (result.latest_build, result.latest_release),
+            None if is_earlier => (None, None),
+            None => (now.status.latest_build, now.status.latest_release),
+        };
+        let ending = match result {
+            Some(result) => Some(self.recorded_ending(result, now)),
+            None => self.ending(now).await?,
+        };
         Ok(Standing {
             verb,
             counts: self.goal.counts.clone(),
-            build: new(now.status.latest_build, self.before.latest_build),
-            release: new(now.status.latest_release, self.before.latest_release),
-            ending: self.ending(now).await?,
+            build: build.filter(|_| build > self.before.latest_build),
+            release: release.filter(|_| release > self.before.latest_release),
+            ending,
+            is_earlier,
         })
+    }
+
+    /// How it had ended before a later request came.
+    fn recorded_ending(&self, result: &RequestResult, now: &Snapshot) -> Ending {
+        let cause = |reason: &str, message: String| Cause { reason: reason.into(), message, ..Cause::default() };
+        let counts = &self.goal.counts;
+        // The failure of an earlier request is not that of a change of instances, nor of one that needs no release.
+        if !counts.is_empty() && counts.keys().all(|name| result.instances.contains_key(name)) {
+            return match counts.iter().find(|(name, count)| result.instances.get(*name) != Some(*count)) {
+                Some((name, count)) => Ending::Failed(cause("NotScaled", format!("{name} was not scaled to {count}"))),
+                None => Ending::Succeeded,
+            };
+        }
+        let has_release = result.latest_release > self.before.latest_release;
+        let Some(reason) = result.reason.as_deref().filter(|_| has_release || !self.goal.is_without_effect) else {
+            return Ending::Succeeded;
+        };
+        let of_release = now.release(result.latest_release).filter(|_| has_release).and_then(Cause::of_release);
+        Ending::Failed(of_release.unwrap_or_else(|| cause(reason, result.message.clone().unwrap_or_default())))
     }
 
     async fn ending(&self, Snapshot { app, status, cause, .. }: &Snapshot) -> Outcome<Option<Ending>> {
@@ -98,6 +130,14 @@ mod tests {
             Some(Ending::Superseded) => "superseded".into(),
             Some(Ending::Failed(cause)) => cause.reason,
         }
+    }
+
+    #[tokio::test]
+    async fn an_earlier_request_keeps_its_result() {
+        let after = |ours: Value| json!({"phase": "Running", "requests": [{"request": "later"}, ours]});
+        assert_eq!(ending("later", after(json!({"request": "ours", "latestRelease": 2}))).await, "succeeded");
+        assert_eq!(ending("later", after(json!({"request": "ours", "reason": "CrashLoop"}))).await, "CrashLoop");
+        assert_eq!(ending("later", after(json!({"request": "other"}))).await, "superseded");
     }
 
     #[tokio::test]

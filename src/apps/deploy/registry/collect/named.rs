@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use bko_apps_core::api::{App, Build, Release, Source};
+use bko_apps_core::attempt::{Attempt, ReleaseSettings};
 use bko_apps_core::promotion::Promotion;
 use bko_apps_core::{preview, project};
 use kube::api::ListParams;
@@ -55,6 +56,11 @@ impl Named {
         app.spec.image.iter().chain(pinned).for_each(|image| self.image(image));
         Promotion::of(app).iter().flat_map(|promotion| promotion.built.values()).for_each(|image| self.image(image));
         app.spec.source.iter().for_each(|source| self.source(source));
+        // What a retry needs.
+        if let Some(failed) = Attempt::of(app).and_then(|attempt| attempt.settings(app)) {
+            failed.spec.image.iter().for_each(|image| self.image(image));
+            failed.spec.source.iter().for_each(|source| self.source(source));
+        }
     }
 
     /// Adds a Build's source and images. Its App must be added first.
@@ -71,9 +77,12 @@ impl Named {
         }
     }
 
-    /// Adds a Release's images.
+    /// Adds a Release's images, and the source that the App may return to.
     pub fn release(&mut self, release: &Release) {
         release.spec.images().iter().for_each(|image| self.image(&image.reference));
+        if let Some(source) = ReleaseSettings::recorded(release).and_then(|settings| settings.spec.source) {
+            self.source(&source);
+        }
     }
 
     fn source(&mut self, source: &Source) {

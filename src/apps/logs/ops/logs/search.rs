@@ -21,6 +21,20 @@ const ROOM: usize = 4 << 20;
 /// The most pods that a position names. It has to fit into an address.
 const PODS: usize = 64;
 
+/// The words of a search, and its phrases in double quotes. Quotes inside a word, as in `"level":"error"`, are text.
+pub(crate) fn terms(search: &str) -> Vec<&str> {
+    let (mut all, mut rest) = (Vec::new(), search.trim());
+    while !rest.is_empty() {
+        let quoted = rest.strip_prefix('"').and_then(|inner| inner.split_once('"'));
+        let phrase =
+            quoted.filter(|(text, after)| !text.is_empty() && after.chars().next().is_none_or(char::is_whitespace));
+        let (term, after) = phrase.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
+        all.push(term);
+        rest = after.trim_start();
+    }
+    all
+}
+
 /// Which lines are wanted.
 pub(crate) struct Search {
     process: Option<String>,
@@ -43,7 +57,7 @@ impl Search {
         }
         let wrong = || usage("after: expected the id of a line, and follow=true");
         let after = after.map(|id| Position::read(id).filter(|_| follow).ok_or_else(wrong)).transpose()?;
-        let words = words.unwrap_or_default().split_whitespace().map(str::to_lowercase).collect();
+        let words = terms(words.unwrap_or_default()).into_iter().map(str::to_lowercase).collect();
         Ok(Self { process, pod, words, follow, after })
     }
 
@@ -191,6 +205,8 @@ mod tests {
         let finds = |of, words| Search::new(of, words, false, None).unwrap().finds(&entry);
         assert!(finds(None, None) && finds(Some("web/shop-a"), Some("get TIMEOUT")));
         assert!(!finds(None, Some("get post")) && !finds(None, Some("31m")) && !finds(Some("web/shop-b"), None));
+        assert!(finds(None, Some(r#""timeout of get" cart"#)) && !finds(None, Some(r#""of timeout""#)));
+        assert_eq!(terms(r#" a "b c"  "level":"error" "open "#), ["a", "b c", r#""level":"error""#, r#""open"#]);
         assert!(Search::new(Some("a,b=c"), None, false, None).is_err());
     }
 }

@@ -1,5 +1,7 @@
 //! The settings of a process type as a person reads and writes them ↔ those of an App. Pure.
 
+use std::collections::BTreeMap;
+
 use bko_apps_core::api::{Autoscale, HealthCheck, Mount, Process, Protocol, Sleep};
 use bko_apps_core::{command, quantity, schedule};
 use schemars::JsonSchema;
@@ -87,6 +89,10 @@ pub(crate) struct AutoscaleRange {
 pub(crate) struct ProcessChange {
     /// A shell's line. It adds the type if the app has none of this name.
     pub(super) command: Option<String>,
+    /// For a new type: an image of its own, instead of the app's. It then gets no config vars.
+    image: Option<String>,
+    /// For a new type: another type with its own image, whose image, variables, user, folder and files it gets.
+    image_of: Option<String>,
     /// A size of the catalog. Another one than it has also drops its own amounts.
     pub(super) size: Option<String>,
     /// The port that it listens on.
@@ -112,7 +118,7 @@ pub(crate) struct ProcessChange {
     /// A volume or a folder of it to mount, or to move to another path. A read-only mount stays so.
     pub(super) mount: Option<Mount>,
     /// The name of a volume to mount no longer.
-    unmount: Option<String>,
+    pub(super) unmount: Option<String>,
     /// A note for the release.
     pub(crate) note: Option<String>,
 }
@@ -146,6 +152,28 @@ impl ProcessSettings {
 }
 
 impl ProcessChange {
+    /// Whether it gives the type an image of its own.
+    pub(super) fn names_image(&self) -> bool {
+        [&self.image, &self.image_of].into_iter().flatten().any(|given| !given.trim().is_empty())
+    }
+
+    /// Gives a new type its image. `others` are the app's other types.
+    pub(super) fn apply_image(&self, process: &mut Process, others: &BTreeMap<String, Process>) -> Result<(), String> {
+        let image = text("image", self.image.as_deref().unwrap_or_default())?;
+        let Some(name) = text("imageOf", self.image_of.as_deref().unwrap_or_default())? else {
+            process.image = image.or(process.image.take());
+            return Ok(());
+        };
+        if image.is_some() {
+            return Err("image: expected either an image or the process whose image is used, not both".into());
+        }
+        let model = others.get(&name).filter(|other| other.has_own_image());
+        let model = model.ok_or("imageOf: expected a process type that has its own image")?;
+        let Process { image, build, env, user, working_dir, files, .. } = model.clone();
+        *process = Process { image, build, env, user, working_dir, files, ..process.clone() };
+        Ok(())
+    }
+
     /// What is sent back as it was read changes nothing, so a command that is a list stays one.
     pub(super) fn apply(&self, process: &mut Process) -> Result<(), String> {
         if let Some(wanted) = self.command.as_deref().map(|line| text("command", line)).transpose()?
@@ -340,6 +368,21 @@ mod tests {
         assert_eq!(after(&json!({}), grpc.clone()).unwrap(), grpc);
         assert_eq!(after(&grpc, json!({"protocol": "http"})).unwrap(), json!({}));
         assert_eq!(after(&want, json!({"command": "", "schedule": "", "unmount": "a"})).unwrap(), json!({}));
+    }
+
+    #[test]
+    fn a_new_type_gets_an_image_or_what_another_needs_to_run_its_own() {
+        let api = json!({"image": "shop:1", "env": {"KEY": "${KEY}"}, "user": "33", "port": 80, "replicas": 2});
+        let others: BTreeMap<String, Process> = bko_base::json::from_value(&json!({"api": api, "web": {}})).unwrap();
+        let added = |change: Value| {
+            let (change, mut new) = (bko_base::json::from_value::<ProcessChange>(&change).unwrap(), Process::default());
+            change.apply_image(&mut new, &others).map(|()| json!(new))
+        };
+        let want = json!({"image": "shop:1", "env": {"KEY": "${KEY}"}, "user": "33"});
+        assert_eq!(added(json!({"imageOf": "api"})).unwrap(), want);
+        assert_eq!(added(json!({"image": " curl:8 ", "imageOf": ""})).unwrap(), json!({"image": "curl:8"}));
+        assert!(added(json!({"imageOf": "web"})).unwrap_err().starts_with("imageOf: expected"));
+        assert!(added(json!({"image": "curl:8", "imageOf": "api"})).unwrap_err().ends_with("not both"));
     }
 
     #[test]

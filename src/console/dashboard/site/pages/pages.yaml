@@ -30,3 +30,8 @@
 - path: /things/{project}/terminal
   template: things.html
   terminal: {operation: grow}
+- path: /things/{project}/order
+  template: order.html
+  action:
+    call: {operation: order, body: {count: form.amount|whole}}
+    then: none if query.stay else url('/things', path.project, 'order', number=answer.calls)

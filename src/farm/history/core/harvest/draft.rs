@@ -65,6 +65,7 @@ impl Draft {
             ended: None,
             commit: options.commit(),
             branch: options.branch(&masker),
+            deploy: options.deploy(&masker),
             target: options.target(&masker),
             platforms: options.platforms(&masker),
             images: Vec::new(),

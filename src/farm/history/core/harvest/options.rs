@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::buildkit::{DEPLOY_APP, DEPLOY_BY, DEPLOY_NUMBER};
+use bko_base::dns;
 use bko_base::mask::{Masker, variables};
 use jiff::Timestamp;
 
 use super::arguments::Fingerprints;
-use crate::report::{Argument, Warning};
+use crate::report::{Argument, Deploy, Warning};
 
 /// The most arguments and platforms that are named.
 const LISTED: usize = 100;
@@ -72,6 +74,12 @@ impl Options {
         Some(masker.short(short.unwrap_or(branch), NAME))
     }
 
+    pub(super) fn deploy(&self, masker: &Masker) -> Option<Deploy> {
+        let app = self.get(DEPLOY_APP).filter(|app| dns::is_label(app))?.to_owned();
+        let by = self.get(DEPLOY_BY).map(|by| masker.short(by, NAME));
+        Some(Deploy { app, number: self.get(DEPLOY_NUMBER)?.parse().ok()?, by })
+    }
+
     pub(super) fn target(&self, masker: &Masker) -> Option<String> {
         self.get("target").map(|target| masker.short(target, NAME))
     }
@@ -134,5 +142,17 @@ mod tests {
             assert_eq!(options.commit(), has_commit.then(|| id.clone()), "{value}");
             assert_eq!(options.branch(&options.masker()).as_deref(), branch, "{value}");
         }
+    }
+
+    #[test]
+    fn a_deploy_needs_the_name_of_an_app_and_a_number() {
+        let deploy = |app: &str, number: &str| {
+            let options = [(DEPLOY_APP, app), (DEPLOY_NUMBER, number), (DEPLOY_BY, "grace@example.com")];
+            let options = Options::from_iter(options.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            options.deploy(&options.masker())
+        };
+        let by = Some("grace@example.com".to_owned());
+        assert_eq!(deploy("shop", "2"), Some(Deploy { app: "shop".into(), number: 2, by }));
+        assert_eq!([deploy("../shop", "2"), deploy("shop", "two"), deploy("", "2")], [None, None, None]);
     }
 }

@@ -289,3 +289,18 @@ async fn a_row_names_the_step_that_failed_and_none_that_never_ran() {
         assert_eq!(it.build(state).await.unwrap().row.makes.as_deref(), Some(want));
     }
 }
+
+#[tokio::test]
+async fn a_build_of_an_app_is_found_by_its_deployer_and_has_its_number() {
+    let it = Fixture::new().await;
+    let deploy = json!({"app": "shop-pr-3", "number": 2, "by": "Grace@example.com"});
+    let deployed = changed(built("p", "deployed", NOW - HOUR), |it| {
+        it.origin.by = Some(Caller::new("kubernetes", "system:serviceaccount:app-shop:build-1"));
+        it.report.summary.deploy = bko_base::json::from_value(&deploy).unwrap();
+    });
+    it.record([deployed, built("p", "other", NOW - DAY)]).await;
+    for asked in [json!({"who": "grace"}), json!({"who": "kubernetes"}), json!({"q": "shop-pr-3 grace"})] {
+        assert_eq!(it.listed(bko_base::json::from_value(&asked).unwrap()).await, "deployed", "{asked}");
+    }
+    assert_eq!(json!(it.build("deployed").await.unwrap().row.deploy), deploy);
+}

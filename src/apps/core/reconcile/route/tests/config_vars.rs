@@ -43,7 +43,7 @@ impl World {
     }
 
     /// Lets the bucket `files` be ready, with this address for browsers.
-    fn bucket(&mut self, public: &str) {
+    pub(super) fn bucket(&mut self, public: &str) {
         let addon = json!({"metadata": {"name": "files"}, "status": {"phase": "Ready", "credentialsSecret": "files"}});
         let addons = vec![bko_base::json::from_value(&addon).unwrap()];
         self.observed.answers.addons = Some([(AddonKind::ObjectBucket, addons)].into());

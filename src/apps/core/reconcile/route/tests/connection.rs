@@ -97,6 +97,21 @@ fn a_connection_builds_only_what_changes_its_folder() {
 }
 
 #[test]
+fn a_failed_commit_is_given_up_and_the_next_push_is_deployed() {
+    let mut world = World::connected(json!({}));
+    super::attempts::manage(&mut world, "bko-console");
+    world.push("b", "web/index.js");
+    world.end_build("Failed");
+    assert_eq!((world.built().0.as_str(), world.status().returned_to), ("ab", Some(1)));
+    world.mark(annotation::REQUEST, "config");
+    world.configure("KEY", Some("rotated"));
+    assert_eq!((world.built().0.as_str(), world.outcome()), ("ab", ("Running", 2)));
+    world.push("c", "web/index.js");
+    world.end_build("Succeeded");
+    assert_eq!((world.built().0.as_str(), world.status().live_release), ("abc", Some(3)));
+}
+
+#[test]
 fn a_comparison_that_a_rate_limit_refuses_is_repeated_from_the_same_commit() {
     let mut world = World::connected(json!({}));
     world.push("b", "api/main.go");

@@ -9,7 +9,7 @@ use super::{World, image};
 use crate::api::{annotation, label};
 
 /// A ready pod of the first release, whose container has exited at this second and was restarted.
-fn restarted(name: &str, reason: &str, code: i32, second: i64) -> Pod {
+pub(super) fn restarted(name: &str, reason: &str, code: i32, second: i64) -> Pod {
     let exit = json!({"reason": reason, "exitCode": code, "finishedAt": Timestamp::from_second(second).unwrap()});
     let status = json!({
         "name": "web", "image": "", "imageID": "", "ready": true, "restartCount": 1,

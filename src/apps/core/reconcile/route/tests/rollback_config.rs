@@ -65,7 +65,7 @@ fn the_choice_to_restore_does_not_cover_a_later_rotation() {
 }
 
 #[test]
-fn a_rotation_after_a_refused_deploy_is_released_and_outlasts_the_discard() {
+fn a_rotation_after_a_refused_deploy_is_released_and_outlasts_a_rollback_to_the_live_release() {
     let lacking = json!({"processes": {"web": {"volumes": [{"name": "missing", "path": "/data"}]}}});
     for (spec, reason) in [
         (lacking, "VolumeMissing"),

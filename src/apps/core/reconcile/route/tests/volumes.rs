@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::{World, merge};
 use crate::api::{Restored, VolumePhase, annotation, label};
+use crate::backup_source::BackupSource;
 use crate::data_loss::{self, ANSWER, FOLDER_LOST};
+use crate::deletion::{Circumstances, ERASE, ERASED, Subject, erase_request, predict};
 
 impl World {
     pub(super) fn edit_volume(&mut self, patch: Value) {
@@ -238,4 +240,72 @@ fn an_ended_run_does_not_keep_a_claim_that_is_being_deleted() {
     world.put(claim);
     world.settle();
     assert!(world.observed.jobs.is_empty());
+}
+
+#[test]
+fn a_claim_is_erased_only_for_a_current_request_and_while_nothing_mounts_it() {
+    for (is_mounted, is_current) in [(false, true), (false, false), (true, true)] {
+        let mut world = if is_mounted { mounting() } else { World::new("edge", json!({"processes": {"web": {}}})) };
+        world.edit_volume(json!({}));
+        world.run();
+        edit_claim(&mut world, json!({"status": {"phase": "Bound"}}));
+        let request = if is_current { erase_request(&world.observed.app) } else { "another-app/1".to_owned() };
+        world.edit_volume(json!({"metadata": {"annotations": {ERASE: request}}}));
+        world.run();
+        let reason = &world.observed.volumes[0].status.as_ref().unwrap().conditions[0].reason;
+        let is_erased = is_current && !is_mounted;
+        assert_eq!((world.observed.claims.is_empty(), reason == ERASED), (is_erased, is_erased), "{reason}");
+    }
+}
+
+#[test]
+fn a_new_volume_replaces_the_claim_of_an_earlier_one_only_if_that_never_bound() {
+    for (phase, class) in [("Pending", "fast"), ("Bound", "nope")] {
+        let mut world = mounting();
+        world.edit_volume(json!({"spec": {"storageClass": "nope"}}));
+        world.run();
+        let created = |second: u8| json!({"creationTimestamp": format!("1970-01-01T00:00:0{second}Z")});
+        edit_claim(&mut world, json!({"metadata": created(1), "status": {"phase": phase}}));
+        world.edit_volume(json!({"metadata": created(2), "spec": {"storageClass": "fast"}, "status": null}));
+        world.run();
+        assert_eq!(json!(*world.observed.claims[0])["spec"]["storageClassName"], class);
+    }
+}
+
+#[test]
+fn a_request_to_erase_is_withdrawn_while_the_live_release_mounts_the_volume() {
+    let mut world = bound();
+    world.edit(json!({"processes": {"web": {"volumes": []}}}));
+    world.settle();
+    assert_eq!((world.status().live_release, world.status().target_release), (Some(1), Some(2)));
+    let request = erase_request(&world.observed.app);
+    world.edit_volume(json!({"metadata": {"annotations": {ERASE: request}}}));
+    world.run();
+    assert_eq!((world.status().live_release, world.observed.claims.len()), (Some(2), 1));
+}
+
+#[test]
+fn every_deletion_of_a_volume_does_what_was_predicted() {
+    for policy in ["Retain", "Delete"] {
+        for (is_data_requested, is_preview) in [(false, false), (false, true), (true, false), (true, true)] {
+            let mut world = World::new("edge", json!({"processes": {"web": {}}}));
+            world.edit_volume(json!({"spec": {"deletionPolicy": policy}}));
+            world.run();
+            edit_claim(&mut world, json!({"status": {"phase": "Bound"}}));
+            let source = BackupSource::from(&*world.observed.volumes[0]);
+            let circumstances = Circumstances { is_data_requested, is_preview, ..Circumstances::default() };
+            let predicted = predict(&Subject { source: &source, lacks_disk: false, backups: &[] }, circumstances);
+            if is_data_requested {
+                let request = erase_request(&world.observed.app);
+                world.edit_volume(json!({"metadata": {"annotations": {ERASE: request}}}));
+                world.run();
+            }
+            // The garbage collector deletes a claim with its owner.
+            world.observed.volumes.clear();
+            world.observed.claims.retain(|claim| claim.metadata.owner_references.is_none());
+            world.run();
+            assert_eq!(world.observed.claims.is_empty(), predicted.deletes_data, "{policy} {circumstances:?}");
+            assert_eq!(predicted.consequences.irreversible.is_empty(), !predicted.deletes_data);
+        }
+    }
 }

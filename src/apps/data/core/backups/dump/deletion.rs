@@ -13,16 +13,11 @@ use crate::pass::{Pass, Phase, State};
 /// The request for the final backup that a deleted database still waits for. It is made once no app writes any more.
 pub(super) fn final_request(pass: &Pass<'_>, source: &BackupSource) -> Option<String> {
     let request = format!("deletion at {}", pass.metadata.deletion_timestamp.as_ref()?.0);
-    let database = source.database();
-    // By default, deletion does not wait for a backup that cannot be taken. The disk is kept either way.
-    let can_be_taken = !pass.config.backup.url.is_empty() && pass.project.has_ready_pod();
-    let is_policy = database.deletion_policy.as_deref().map_or(can_be_taken, |policy| policy == "FinalBackup");
-    let is_wanted = is_policy && !pass.deletes_data(false) && !pass.config.drill;
-    let has_data = database.provider.is_some() && source.pending_recovery().is_none();
+    let is_wanted = pass.deletion(source).takes_final_backup;
     // An unverified backup will do, since the next would be no better.
     let is_stored = |one: &DatabaseBackup| BackupPhase::of(one).is_stored();
     let is_done = source.data.backups.iter().any(|one| is_stored(one) && one.request.as_ref() == Some(&request));
-    (is_wanted && has_data && !is_done && !pass.project.is_leaving && pass.bound().is_none()).then_some(request)
+    (is_wanted && !is_done && !pass.project.is_leaving && pass.bound().is_none()).then_some(request)
 }
 
 /// Whether a database is deleted, and neither an app nor a final backup needs it any more. If so, its Jobs and the pod

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use bko_apps_core::api::{RESTORED, RESTORING, Recovery, annotation};
+use bko_apps_core::claims;
 use bko_apps_core::facts::{VERIFIED_ORIGIN, legacy};
 use bko_base::printable;
 use bko_workload::fields::MetadataExt as _;
@@ -52,7 +53,10 @@ pub(super) fn advance<'a>(pass: &mut ResticPass<'a>, recovery: &'a Recovery, tar
 fn fill<'a>(pass: &mut ResticPass<'a>, recovery: &'a Recovery, order: Order) {
     let (source, claim, is_own) = (pass.source, pass.method.observed.claim.as_ref(), order.keeps_data);
     let is_made = pass.created_bucket().is_some() || claim.is_some();
-    if !is_made || claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
+    let is_leaving = claim.is_some_and(|claim| {
+        claim.metadata.deletion_timestamp.is_some() || claims::is_leftover(claim, &source.metadata)
+    });
+    if !is_made || is_leaving {
         let age =
             source.metadata.creation_timestamp.as_ref().map_or(0, |time| pass.now.duration_since(time.0).as_secs());
         return pass.again(Duration::from_secs(if age < 120 { 2 } else { 60 }));

@@ -80,6 +80,7 @@ fn a_verified_copy_is_served_and_dumped_and_can_be_reverted() {
     end_copy(&mut world, 0, "tables verified: 2");
     assert_serves(&mut world, "18");
     world.says("Upgrade", "UpgradeDone", "--revert --version 17");
+    world.says("KeptVersion", "KeptVersion", "17");
     assert!(world.job("dump-").is_some());
 
     request(&mut world, "b", json!({"revert": 17}));

@@ -17,6 +17,8 @@ pub const FORMAT: u32 = 1;
 pub const CONDITION: &str = "Upgrade";
 /// The condition whose message is the id of that request.
 const ANSWERED: &str = "UpgradeRequest";
+/// The condition whose message is the major version of the kept data. It is absent while no data is kept.
+const KEPT: &str = "KeptVersion";
 
 /// What a user asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
@@ -129,7 +131,7 @@ impl Record {
         Self { version: self.target, kept: Some(self.version), ..self.at(Stage::Done, message) }
     }
 
-    /// Sets the conditions that [`progress`] reads.
+    /// Sets the conditions that [`progress`] and the dashboard read.
     pub(super) fn show(&self, status: &mut AddonStatus, database: &str) {
         let verb = format!("bko-install app pg upgrade {database}");
         let message = match self.kept.filter(|_| self.stage.has_ended()) {
@@ -143,5 +145,11 @@ impl Record {
         let (is_done, reason) = (self.stage == Stage::Done, self.stage.reason());
         condition::set(&mut status.conditions, condition::new(CONDITION, is_done, reason, &message, None, self.since));
         condition::set(&mut status.conditions, condition::new(ANSWERED, true, ANSWERED, &self.id, None, self.since));
+        match self.kept.map(|version| version.to_string()) {
+            Some(kept) => {
+                condition::set(&mut status.conditions, condition::new(KEPT, true, KEPT, &kept, None, self.since));
+            }
+            None => status.conditions.retain(|other| other.type_ != KEPT),
+        }
     }
 }

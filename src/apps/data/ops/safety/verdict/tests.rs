@@ -148,3 +148,11 @@ fn only_an_administrator_learns_what_the_archive_lacks() {
     assert_eq!(archive(Some(&status), &[], false, hour(40)).state, Overdue);
     assert!(!archive(None, &[], true, hour(4)).is_safe());
 }
+
+#[test]
+fn a_new_copy_of_a_volume_blames_the_app_only_if_there_is_none() {
+    let copy = object::<Volume>(&json!({"size": "1Gi", "recovery": {"from": "old"}}), &json!({}));
+    let detail = |app: Option<&App>| restoring(&BackupSource::from(&copy), app).unwrap().1;
+    assert_eq!(detail(Some(&App::default())), "the restore is about to start");
+    assert!(detail(None).ends_with("only while its app exists"));
+}

@@ -117,7 +117,7 @@ pub struct Attempt {
     pub subject: Option<String>,
     /// Why it ended, in one word.
     pub reason: String,
-    /// The same for people.
+    /// Why it ended, in a sentence.
     pub message: String,
     /// What to change or to type.
     pub hint: Option<String>,

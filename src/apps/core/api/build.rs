@@ -162,8 +162,8 @@ impl Build {
     pub(crate) fn why_no_image(&self) -> String {
         let status = self.status.as_ref();
         let quoting = status.and_then(|status| status.failure.as_ref()).filter(|_| self.quotes_output());
-        let told = status.and_then(|status| status.conditions.first()).map(|ready| ready.message.clone());
-        quoting.map(BuildFailure::message).or(told).unwrap_or_else(|| "the build produced no image".into())
+        let reported = status.and_then(|status| status.conditions.first()).map(|ready| ready.message.clone());
+        quoting.map(BuildFailure::message).or(reported).unwrap_or_else(|| "the build produced no image".into())
     }
 }
 

@@ -365,7 +365,7 @@ impl Release {
         written.unwrap_or(&self.spec.image.reference).split('@').next().unwrap_or_default().to_owned()
     }
 
-    /// The same for the image that a process type runs.
+    /// The name of the image that a process type runs.
     pub fn image_name(&self, process: &str) -> String {
         let Some(own) = self.spec.processes.get(process).filter(|it| it.has_own_image()) else {
             return self.app_image_name();

@@ -59,7 +59,7 @@ pub struct ReleaseSettings {
 }
 
 impl ReleaseSettings {
-    /// Those that an App has now.
+    /// The settings that an App has now.
     pub fn of(app: &App) -> Self {
         // Only the first build of an admin's own deploy may open the app, and never one of these settings.
         let without_deploy = |following: Following| Following { deploy: String::new(), is_rebuilt: true, ..following };
@@ -73,7 +73,7 @@ impl ReleaseSettings {
         }
     }
 
-    /// Those that a Release was made of. Rollbacks and the Releases of earlier versions have none.
+    /// The settings that a Release was made of. Rollbacks and the Releases of earlier versions have none.
     pub fn recorded(release: &Release) -> Option<Self> {
         json::from_slice(release.annotations().get(RELEASE_SETTINGS)?.as_bytes()).ok()
     }

@@ -87,7 +87,7 @@ fn variables(pass: &Pass<'_>, release: &ReleaseSpec) -> Option<Vec<Variable>> {
     Some(all)
 }
 
-/// The App's processes, with each field mended that resolves to something else than the release has. A field is left
+/// The App's processes, with each field fixed that resolves to something else than the release has. A field is left
 /// out where its default fits, since a resolved command or port would hide that of the next image.
 fn processes(pass: &Pass<'_>, release: &ReleaseSpec) -> Option<Processes> {
     let mut given = pass.app.spec.processes.clone();
@@ -107,7 +107,7 @@ fn processes(pass: &Pass<'_>, release: &ReleaseSpec) -> Option<Processes> {
         for field in BTreeSet::from_iter(names).into_iter().filter(|field| wanted[*field] != found[*field]) {
             let alone = [field.as_str()];
             let group: &[&str] = if SIZE.contains(&alone[0]) { &SIZE } else { &alone };
-            if let Some(better) = mended(pass, release, &given, name, group) {
+            if let Some(better) = with_fixed_fields(pass, release, &given, name, group) {
                 given = better;
             }
         }
@@ -117,7 +117,13 @@ fn processes(pass: &Pass<'_>, release: &ReleaseSpec) -> Option<Processes> {
 }
 
 /// The processes in which the fields `group` of one resolve as in the release: without any of them, or with one.
-fn mended(pass: &Pass<'_>, release: &ReleaseSpec, given: &Processes, name: &str, group: &[&str]) -> Option<Processes> {
+fn with_fixed_fields(
+    pass: &Pass<'_>,
+    release: &ReleaseSpec,
+    given: &Processes,
+    name: &str,
+    group: &[&str],
+) -> Option<Processes> {
     let wanted = fields(release.processes.get(name)?);
     let mut choices = [None].into_iter().chain(group.iter().copied().map(Some));
     choices.find_map(|taken| {

@@ -161,8 +161,14 @@ impl Store {
 fn open(path: &Path) -> Result<Database, StoreError> {
     let file = files::open(path, OpenOptions::new().read(true).write(true));
     file.map_err(|source| StoreError::Io { path: path.to_owned(), source })?;
-    // redb panics on some kinds of corruption.
-    let opened = std::panic::catch_unwind(|| Database::create(path));
+    // redb verifies checksums only on request. Without that it returns damaged records, or panics at a later write.
+    let checked = || {
+        let mut base = Database::create(path)?;
+        base.check_integrity()?;
+        Ok::<_, DatabaseError>(base)
+    };
+    // It also panics on some kinds of corruption while it opens the file.
+    let opened = std::panic::catch_unwind(checked);
     let opened = opened.map_err(|_| StoreError::Corrupt {
         path: path.to_owned(),
         why: "the database library redb cannot read it".to_owned(),
@@ -176,7 +182,7 @@ fn open(path: &Path) -> Result<Database, StoreError> {
 fn read(base: &Database, path: &Path) -> Result<(HashMap<String, Arc<StoredProject>>, u64), StoreError> {
     let mut records = HashMap::new();
     let mut unreadable = HashSet::new();
-    let read = || -> Result<u64, redb::Error> {
+    let mut read = || -> Result<u64, redb::Error> {
         let transaction = base.begin_read()?;
         let table = match transaction.open_table(PROJECTS) {
             Err(redb::TableError::TableDoesNotExist(_)) => return Ok(0),
@@ -191,12 +197,7 @@ fn read(base: &Database, path: &Path) -> Result<(HashMap<String, Arc<StoredProje
         }
         Ok(transaction.open_table(META)?.get(VERSION)?.map_or(0, |version| version.value()))
     };
-    let read = std::panic::catch_unwind(std::panic::AssertUnwindSafe(read));
-    let read = read.map_err(|_| StoreError::Corrupt {
-        path: path.to_owned(),
-        why: "the database library redb cannot read it".to_owned(),
-    })?;
-    let version = read.map_err(|error| fault(path, error))?;
+    let version = read().map_err(|error| fault(path, error))?;
     match unreadable.into_iter().next() {
         Some(why) => Err(StoreError::Corrupt { path: path.to_owned(), why }),
         None => Ok((records, version)),

@@ -90,20 +90,26 @@ fn a_base_that_is_cut_or_scribbled_on_is_an_error_or_whole_never_a_panic() {
     store.fold().unwrap();
     drop(store);
     let whole = std::fs::read(folder.path().join("state.redb")).unwrap();
-    for step in 1..40 {
-        let copy = tempfile::tempdir().unwrap();
+    let cut = (1..20).map(|step| whole[..whole.len() * step / 20].to_vec());
+    // The records' order in the file varies, so every page in use is damaged: in its header, and in its contents.
+    let pages = whole.chunks(4096).enumerate().filter(|(_, page)| page.iter().any(|byte| *byte != 0));
+    let scribbled = pages.flat_map(|(page, _)| [page * 4096, page * 4096 + 2048]).map(|at| {
         let mut bytes = whole.clone();
-        let at = whole.len() * step / 40;
-        if step % 2 == 0 {
-            bytes.truncate(at);
-        } else {
-            let end = (at + 64).min(bytes.len());
-            bytes[at..end].fill(0xa5);
-        }
+        bytes[at..at + 8].fill(b'7');
+        bytes
+    });
+    for (case, bytes) in cut.chain(scribbled).enumerate() {
+        let copy = tempfile::tempdir().unwrap();
         std::fs::write(copy.path().join("state.redb"), &bytes).unwrap();
         match Store::open(&layout(&copy)) {
-            Ok(_) | Err(StoreError::Corrupt { .. } | StoreError::Io { .. }) => {}
-            Err(other) => panic!("{step}: {other:?}"),
+            Ok((mut store, records)) => {
+                assert_eq!(records.len(), 200, "{case}");
+                assert!((0..200).map(|i| format!("p{i}")).all(|key| *records[&key] == record(&key)), "{case}");
+                store.write(&[put("another")]).unwrap();
+                store.fold().unwrap();
+            }
+            Err(StoreError::Corrupt { .. } | StoreError::Io { .. }) => {}
+            Err(other) => panic!("{case}: {other:?}"),
         }
     }
 }

@@ -93,6 +93,8 @@ async fn story(user: &User) -> Result<()> {
     let images = eventually("the servers are upgraded", async || {
         let images = user.sh(IMAGES).await?;
         ensure!(images.lines().all(|image| !first.contains(image)), "these still run:\n{images}");
+        // A database's log streamer is deleted before its successor is created.
+        ensure!(images.lines().count() >= first.lines().count(), "some are missing from:\n{images}");
         Ok(images)
     })
     .await?;

@@ -45,6 +45,7 @@ help:
 	@echo 'make screenshot  save the pages of a build and of an app as docs/dashboard.png and docs/app.png'
 	@echo 'make build      make the static executable $(BUILT)'
 	@echo 'make release    pack it with licences, man pages, completions and the SBOM into $(DIST); ARCH=arm64 cross-compiles'
+	@echo '                it also writes install.sh, which downloads from BKO_RELEASES_URL=URL'
 	@echo 'make macos      compile and link the executable for macOS, which nothing here can run'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name runs one'

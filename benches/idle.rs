@@ -1,18 +1,25 @@
 //! What the profile `server` takes with three idle apps and five add-ons, beside what Kubernetes takes on the same node.
+//! Before that, its memory with one app and a database, beside that of an earlier release.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "speaks to a person")]
 
-use std::process::ExitCode;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bko_testkit::Node;
 use bko_testkit::bench::report;
 
 use bko_testkit::apps::idle::{self, Memory, PLATFORM, Requests, mebibytes};
+use bko_testkit::apps::location::REMOVE_EVERYTHING;
 use bko_testkit::apps::world::World;
 use bko_testkit::bench::report::{Table, each};
+use bko_testkit::executable::executable;
+
+/// The release that memory is compared with. `tests/tools/benches/idle.sh` builds it.
+const RELEASE: &str = "ad4338ab";
 
 /// How the names of Kubernetes' programs begin.
 const KUBERNETES: [&str; 4] = ["kine", "kube", "containerd", "k3s"];
@@ -58,9 +65,13 @@ async fn answered(world: &World) -> Result<f64> {
     Ok(counts.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
 }
 
+fn round_time() -> Duration {
+    Duration::from_secs(30 / report::divisor().min(30))
+}
+
 async fn round(world: &World) -> Result<[Costs; 2]> {
     let (first, before, begun) = (answered(world).await?, processes(world).await?, Instant::now());
-    let requests = Requests::during(world, Duration::from_secs(30 / report::divisor().min(30))).await?;
+    let requests = Requests::during(world, round_time()).await?;
     let (mut sides, seconds) = (processes(world).await?, begun.elapsed().as_secs_f64());
     for (side, before) in sides.iter_mut().zip(before) {
         side.processor = (side.processor - before.processor) * 1e3 / seconds;
@@ -71,8 +82,47 @@ async fn round(world: &World) -> Result<[Costs; 2]> {
     Ok(sides)
 }
 
-async fn measure(world: &World) -> Result<()> {
+/// `$BKO_PREVIOUS`, or else the optimised executable of [`RELEASE`].
+fn released_executable() -> Result<PathBuf> {
+    if let Some(path) = std::env::var_os("BKO_PREVIOUS") {
+        return Ok(path.into());
+    }
+    let mut script = Command::new("tests/tools/released.sh");
+    let output = script.args([RELEASE, "release"]).stderr(Stdio::inherit()).output()?;
+    ensure!(output.status.success(), "cannot build the executable of {RELEASE}");
+    Ok(String::from_utf8(output.stdout)?.trim_end().into())
+}
+
+/// Installs the platform and one app with this executable, and samples the platform's memory.
+async fn memory_with(world: &World, executable: &Path) -> Result<Vec<[f64; 2]>> {
+    world.sh("", &format!("ln -sf {:?} bin/bko-install", std::path::absolute(executable)?)).await?;
     idle::prepare(world).await?;
+    let mut samples = Vec::new();
+    for _ in 0..report::rounds(3) {
+        tokio::time::sleep(round_time()).await;
+        samples.push(Memory::now(world).await?.total(PLATFORM));
+    }
+    eprintln!("{}", Memory::now(world).await?);
+    Ok(samples)
+}
+
+/// Only one platform fits a cluster, so the sides follow each other. Ours stays installed.
+async fn compare_with_release(world: &World) -> Result<()> {
+    let theirs = memory_with(world, &released_executable()?).await?;
+    world.stage("the release is removed", world.ends(0, "", REMOVE_EVERYTHING)).await?;
+    let ours = memory_with(world, &executable()?).await?;
+    let mut table = Table::new("idle-release");
+    for (index, work) in ["proportional set size", "of that, anonymous memory"].into_iter().enumerate() {
+        let [ours, theirs] = [&ours, &theirs].map(|samples| each(samples, |sample| sample[index]));
+        table.row(work, "MiB", &ours, &format!("the release {RELEASE}"), &theirs)?;
+    }
+    table.print();
+    Ok(())
+}
+
+async fn measure(world: &World) -> Result<()> {
+    compare_with_release(world).await?;
+    idle::add_apps(world).await?;
     let mut table = Table::new("idle");
     // One round measures both sides at once.
     let both = async |_: usize| round(world).await;

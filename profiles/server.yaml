@@ -17,7 +17,7 @@ values:
   server:
     replicas: 1
     resources:
-      requests: {cpu: 20m, memory: 48Mi}
+      requests: {cpu: 20m, memory: 32Mi}
   # There is one only with gateway.domains.
   gateway:
     replicas: 1
@@ -35,24 +35,26 @@ values:
     defaultMemoryPercent: 25
     builds: {max: 1, standbySeconds: 120}
     resources:
-      requests: {cpu: 20m, memory: 48Mi}
+      requests: {cpu: 20m, memory: 32Mi}
     registry:
       resources:
-        requests: {cpu: 10m, memory: 48Mi}
+        requests: {cpu: 10m, memory: 32Mi}
     drains:
       enabled: true
     buckets:
       enabled: true
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
+        requests: {cpu: 10m, memory: 16Mi}
   # Samples and history share the disk with everything else.
   prometheus:
     enabled: true
     storageGi: 2
     resources:
-      requests: {cpu: 20m, memory: 128Mi}
+      requests: {cpu: 20m, memory: 64Mi}
   insight:
     size: 2Gi
+    resources:
+      requests: {memory: 32Mi}
   # The warning must come before builds are ended for lack of room.
   notify:
     diskPercent: 80

@@ -1,5 +1,5 @@
 # Makes a release of a tag such as v1.2.3: docs/develop/releasing.md.
-# Only the last job may write or sign, and it starts when both archives have passed on a real k3s.
+# Only the last job may write or sign, and it starts when the install script and both archives have passed on a real k3s.
 name: release
 on:
   push:
@@ -9,6 +9,9 @@ concurrency: release-${{ github.ref }}
 defaults:
   run:
     shell: bash
+env:
+  # Where this release's files are served. It is written into install.sh.
+  BKO_RELEASES_URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
 
 jobs:
   archive:
@@ -41,10 +44,33 @@ jobs:
           path: target/dist/*.tar.gz*
           if-no-files-found: error
 
-  # The steps of docs/apps/server.md, without a domain: sslip.io resolves the names to the runner's own address, and
-  # the platform's own authority signs the certificates. A test compares the commands with the guide's.
-  k3s:
+  # Each runner knows only its own archive, so the script with both digests is written here.
+  script:
     needs: archive
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with:
+          pattern: archive-*
+          merge-multiple: true
+          path: dist
+      - run: tests/tools/install-script.sh dist "${GITHUB_REF_NAME#v}"
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: release
+          path: dist/
+          if-no-files-found: error
+
+  # The command of docs/apps/server.md, without a domain: sslip.io resolves the names to the runner's own address, and
+  # the platform's own authority signs the certificates. A test compares the command with the guide's.
+  k3s:
+    needs: script
     strategy:
       fail-fast: false
       matrix:
@@ -53,25 +79,27 @@ jobs:
           - {cpu: aarch64, runner: ubuntu-24.04-arm}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
+    env:
+      # Nothing is published yet, so the runner serves the files that will be.
+      BKO_RELEASES_URL: http://127.0.0.1:8765
     steps:
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
-          name: archive-${{ matrix.cpu }}
-      - name: Install the executable of the archive
+          name: release
+          path: dist
+      - name: Serve the release
         run: |
-          sha256sum --check ./*.sha256
-          tar --extract --file ./*.tar.gz
-          sudo install bko-install-*/bko-install /usr/local/bin/
-          bko-install --version
+          python3 -m http.server --bind 127.0.0.1 --directory dist "${BKO_RELEASES_URL##*:}" >server.log 2>&1 &
+          curl -fsS --head --retry 10 --retry-delay 1 --retry-connrefused "$BKO_RELEASES_URL/install.sh"
       - name: Free disk space
         run: |
           # Builds are stopped when less than 18% of the disk is free, and a runner's is nearly full of other tools.
           sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/share/swift /usr/local/.ghcup /opt/hostedtoolcache
           df -h /
-      - run: sudo bko-install cluster prepare
-      - name: Install k3s
-        run: curl -sfL https://get.k3s.io | INSTALL_K3S_CHANNEL=v1.36 sh -
-      - run: sudo bko-install cluster init --profile server --timeout 20m
+      - name: Install the executable, k3s and the platform
+        run: curl -fsSL "$BKO_RELEASES_URL/install.sh" | sudo --preserve-env=BKO_RELEASES_URL sh -s -- setup --yes
+      - name: Repeat the setup on the installed server
+        run: sudo bko-install cluster setup --yes
       - run: sudo bko-install cluster verify --builder --verbose
       - name: Describe the cluster
         if: failure()
@@ -105,16 +133,15 @@ jobs:
     steps:
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
-          pattern: archive-*
-          merge-multiple: true
+          name: release
           path: dist
       - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
-      - name: Sign the archives and their checksums
+      - name: Sign the archives, their checksums and the install script
         working-directory: dist
         run: |
           cat ./*.sha256 >SHA256SUMS
           sha256sum --check SHA256SUMS
-          for file in *.tar.gz SHA256SUMS; do
+          for file in *.tar.gz SHA256SUMS install.sh; do
             cosign sign-blob --yes --bundle "$file.sigstore.json" "$file"
             cosign verify-blob --bundle "$file.sigstore.json" "$file" \
               --certificate-identity "$GITHUB_SERVER_URL/$GITHUB_WORKFLOW_REF" \
@@ -152,8 +179,13 @@ jobs:
           cat >notes.md <<END
           See [what has changed]($source/CHANGELOG.md), and [how to verify these files]($source/docs/develop/releasing.md).
 
+          Set up a server, as root: \`curl -fsSL $BKO_RELEASES_URL/install.sh | sh -s -- setup\`
+
           The image for amd64 and arm64 is \`$IMAGE\`.
           END
           flags=(--verify-tag --title "${GITHUB_REF_NAME#v}" --notes-file notes.md)
           [[ $GITHUB_REF_NAME != *-* ]] || flags+=(--prerelease)
           gh release create "$GITHUB_REF_NAME" "${flags[@]}" dist/*
+      - name: Install from the address in the published script
+        if: ${{ !github.event.repository.private }}
+        run: curl -fsSL "$BKO_RELEASES_URL/install.sh" | BKO_RELEASES_URL='' BKO_INSTALL_DIR="$RUNNER_TEMP/bin" sh

@@ -1066,7 +1066,7 @@ spec:
                       description: "What to change or to type."
                       type: "string"
                     message:
-                      description: "The same for people."
+                      description: "What it waits for, or why it has failed, as a message for people."
                       type: "string"
                     reason:
                       description: "What it waits for, or why it has failed, in one word."
@@ -1913,7 +1913,7 @@ spec:
                         minimum: 0
                         type: "integer"
                       message:
-                        description: "The same for people."
+                        description: "Why it has failed, as a message for people."
                         type: "string"
                       reason:
                         description: "Why it has failed, in one word. Absent if it has succeeded."

@@ -60,7 +60,7 @@ values:
     items: string
     format: age-recipient
     default: []
-    description: Public keys of age to which backups are encrypted; the private key of any of them opens a backup, so keep those outside the cluster
+    description: Public keys of age to which backups are encrypted; the private key of any of them opens a backup, so keep those outside the cluster; empty means that the installation makes a key, which `cluster recovery-file` writes out
   backup.schedule:
     type: string
     format: backup-schedule
@@ -111,6 +111,18 @@ safeDefaults:
     when: {apps.enabled: true}
     effect: volumes, buckets and persistent Redis are backed up; nothing restarts
 generated:
+  # The seed of the installation's own key. The pods that back up data cannot mount a Secret of this namespace.
+  - namespace: "{{ namespaces.operator }}"
+    secret: bko-backup-identity
+    key: seed
+    bytes: 32
+    when: not backup.recipients
+  # The family replaces this value with the seed's public key.
+  - namespace: bko-backup
+    secret: bko-backup-recipient
+    key: recipient
+    bytes: 32
+    when: not backup.recipients
   - namespace: bko-backup
     secret: "{{ backup.secret }}"
     key: AWS_ACCESS_KEY_ID

@@ -44,5 +44,6 @@ data:
     printf '%s\n' "SET password_encryption = 'scram-sha-256'" "ALTER ROLE console PASSWORD '$password'" | alone "$PGDATA"
 
     exec postgres -c hba_file=/etc/control-plane-db/start/pg_hba.conf -c listen_addresses='*' \
-      -c unix_socket_directories=/run/postgresql -c max_connections=400 -c shared_buffers=64MB -c max_wal_size=256MB \
+      -c unix_socket_directories=/run/postgresql -c max_connections=400 -c shared_buffers=16MB -c max_wal_size=256MB \
+      -c max_logical_replication_workers=0 \
       -c log_min_error_statement=panic -c log_error_verbosity=terse

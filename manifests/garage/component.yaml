@@ -9,6 +9,10 @@ values:
     type: bool
     default: false
     description: Whether apps can have buckets, for which one Garage server is installed
+  apps.buckets.startOnFirstUse:
+    type: bool
+    default: false
+    description: Whether Garage is installed without a pod, and the controller starts it when a bucket needs it; a new installation on one server sets it
   apps.buckets.host:
     type: host
     optional: true

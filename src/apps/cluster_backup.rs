@@ -25,7 +25,9 @@ mod settings;
 mod shared_sources;
 mod sources;
 mod summary;
+mod trim;
 mod unknown;
+mod unverified;
 
 use bko_apps_core::api::{API_VERSION, MANAGER};
 use bko_apps_core::config::NAMESPACE;
@@ -38,6 +40,8 @@ pub const BACKUP: Contributor = Contributor {
     save: |installation| Box::pin(save::contribution(installation, save::Scope::Everything)),
     save_changes: Some(|installation| Box::pin(save::contribution(installation, save::Scope::Changes))),
     observe: |installation| Box::pin(save::observe(installation)),
+    unverified: |installation| Box::pin(unverified::list(installation)),
+    trim: |root| Box::pin(trim::oldest(root)),
     project_path: |name| Some(format!("/apis/{API_VERSION}/namespaces/{}/apps/{name}", project::namespace(name))),
     leases: |_| vec![ObjectId::new("coordination.k8s.io", "v1", "Lease", Some(NAMESPACE), MANAGER)],
     held_path: objects::held_path,

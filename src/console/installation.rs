@@ -6,13 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_api::need::{PLATFORM_ADMIN, PLATFORM_VIEWER};
-use bko_api::{Call, Endpoint, Folder, Host, Operation, Outcome, Part, Problem, Reason, Running};
-use bko_backup_cluster::Status;
+use bko_api::need::{OWNER, PLATFORM_ADMIN, PLATFORM_VIEWER};
+use bko_api::{
+    Call, Endpoint, Folder, Host, Operation, Outcome, Part, Problem, Reason, Recovery, RecoveryFile, Running,
+};
+use bko_backup_cluster::{BucketForm, RECOVERY_FILE, Status, TestedBucket, recovery_text, writer_id};
+use bko_base::network::Networks;
 use bko_engine::cli::exit::Code;
 use bko_engine::cluster::{Cluster, Limits};
 use bko_engine::inspect::{Inspection, Request, inspect};
 use bko_runtime::server::Server;
+use futures::future::BoxFuture;
 use include_dir::include_dir;
 use serde::Deserialize;
 use tokio::runtime::Handle;
@@ -30,15 +34,20 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const CONCURRENCY: usize = 8;
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct Settings {
     /// Of the record.
     namespace: String,
+    /// The cluster's own addresses, which may be public.
+    #[serde(default)]
+    closed_networks: Vec<String>,
 }
 
 struct Inspector {
     server: Server,
     namespace: String,
+    /// What the test of a bucket may not reach, beside the private networks.
+    closed: Networks,
     /// The last answer, and until when it is given. It is locked while the next one is made.
     kept: Arc<Mutex<Option<(Instant, Answer)>>>,
 }
@@ -46,10 +55,12 @@ struct Inspector {
 type Answer = Outcome<Arc<Inspection>>;
 
 fn start(host: Host<'_>) -> anyhow::Result<Running> {
-    let Settings { namespace } = Settings::deserialize(host.settings)?;
+    let Settings { namespace, closed_networks } = Settings::deserialize(host.settings)?;
     anyhow::ensure!(bko_base::dns::is_label(&namespace), "namespace: expected the name of a namespace");
     let work = Box::pin(super::metrics::export(host.server.client.clone(), namespace.clone(), host.registry));
-    Ok(Running { work, ..Running::new(Inspector { server: host.server.clone(), namespace, kept: Arc::default() }) })
+    let closed = closed_networks.join(",").parse()?;
+    let inspector = Arc::new(Inspector { server: host.server.clone(), namespace, closed, kept: Arc::default() });
+    Ok(Running { work, state: inspector.clone(), recovery: Some(inspector), ..Running::new(()) })
 }
 
 const GET_INSTALLATION: Operation<(), (), Arc<Inspection>> =
@@ -58,17 +69,47 @@ const GET_INSTALLATION: Operation<(), (), Arc<Inspection>> =
 const GET_CLUSTER_BACKUPS: Operation<(), (), Status> =
     Operation::get("/api/cluster/backups", "getClusterBackups", PLATFORM_ADMIN)
         .summary("Shows the last backups, and the archives.");
+const TEST_BACKUP_LOCATION: Operation<(), BucketForm, TestedBucket> =
+    Operation::post("/api/cluster/backups/location/test", "testBackupLocation", OWNER)
+        .summary("Tests a bucket with a public address, and gives the command that moves the backups there.")
+        .audited_as("Test a backup location");
 
 fn endpoints() -> Vec<Endpoint> {
-    vec![GET_INSTALLATION.serve(installation), GET_CLUSTER_BACKUPS.serve(backups)]
+    vec![
+        GET_INSTALLATION.serve(installation),
+        GET_CLUSTER_BACKUPS.serve(backups),
+        TEST_BACKUP_LOCATION.serve(test_bucket),
+    ]
+}
+
+async fn test_bucket(call: Call, form: BucketForm) -> Outcome<TestedBucket> {
+    let inspector = call.state::<Inspector>()?;
+    let own = tokio::time::timeout(TIMEOUT, writer_id(&inspector.server.client)).await.ok().flatten();
+    form.test(own.as_deref(), inspector.closed.clone()).await
+}
+
+impl Recovery for Inspector {
+    fn file(&self) -> BoxFuture<'_, Outcome<RecoveryFile>> {
+        Box::pin(async move {
+            let text = in_time(recovery_text(&self.server.client, &self.namespace)).await?.ok_or_else(|| {
+                Problem::new(Reason::NotFound, "this installation has no recovery file")
+                    .hint("it has one once it has a backup location, unless `backup.recipients` names your own keys")
+            })?;
+            Ok(RecoveryFile::new(RECOVERY_FILE, text))
+        })
+    }
+}
+
+/// Waits for a reading from the API server.
+async fn in_time<T>(read: impl Future<Output = anyhow::Result<T>>) -> Outcome<T> {
+    let read = tokio::time::timeout(TIMEOUT, read).await;
+    let read = read.map_err(|_| Problem::new(Reason::Unavailable, "the API server does not answer"))?;
+    read.map_err(|error| Problem::new(Reason::Unavailable, format!("{error:#}")))
 }
 
 async fn backups(call: Call) -> Outcome<Status> {
     let inspector = call.state::<Inspector>()?;
-    let read =
-        tokio::time::timeout(TIMEOUT, bko_backup_cluster::status(&inspector.server.client, &inspector.namespace));
-    let read = read.await.map_err(|_| Problem::new(Reason::Unavailable, "the API server does not answer"))?;
-    read.map_err(|error| Problem::new(Reason::Unavailable, format!("{error:#}")))
+    in_time(bko_backup_cluster::status(&inspector.server.client, &inspector.namespace)).await
 }
 
 async fn installation(call: Call) -> Answer {

@@ -9,6 +9,8 @@ use bko_engine::cli::platform::{Extension, Run, Verbs};
 pub(crate) const BACKUP: Extension = Extension {
     cluster_verbs: Some(Verbs::of::<Verb>()),
     health: bko_backup_cluster::health,
+    next_steps: bko_backup_cluster::next_steps,
+    notice: bko_backup_cluster::coverage_notice,
     ..Extension::new(bko_backup_cluster::FAMILY)
 };
 

@@ -140,10 +140,18 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
             .variant()
             .serial()
             .limit(Duration::from_secs(600)),
+        test!(installer::the_recovery_file_alone_restores_an_installation_with_its_own_key)
+            .variant()
+            .serial()
+            .limit(Duration::from_secs(600)),
         test!(installer::two_installations_never_write_to_one_backup)
             .variant()
             .serial()
             .limit(Duration::from_secs(900)),
+        test!(installer::backups_move_only_to_a_location_that_passes_its_test)
+            .variant()
+            .serial()
+            .limit(Duration::from_secs(600)),
         test!(installer::backup_and_restore_are_completed_after_twenty_kills).serial().only_in(Part::Soak).limit(long),
         test!(installer::killed_after_the_intent).variant(),
         test!(installer::killed_in_the_middle_of_a_level),

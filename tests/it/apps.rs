@@ -56,8 +56,12 @@ fn no_build_of_a_drill_leaves_the_cluster() {
 
 #[test]
 fn other_profiles_have_nothing_of_it() {
-    for profile in
-        PLATFORM.bundle().unwrap().profiles.keys().filter(|name| !["apps", "local", "server"].contains(&name.as_str()))
+    for profile in PLATFORM
+        .bundle()
+        .unwrap()
+        .profiles
+        .keys()
+        .filter(|name| !["apps", "local", "server", "small-server"].contains(&name.as_str()))
     {
         let rendered = embedded(profile, &[]).unwrap();
         let bodies: Vec<_> = rendered.objects.iter().map(|object| &object.body).collect();

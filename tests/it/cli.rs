@@ -279,6 +279,10 @@ fn a_wrong_command_line_is_exit_code_2_and_says_what_is_wrong() {
         (vec!["image"], "--output <FILE>"),
         (vec!["certs"], "Usage: bko-install certs"),
         (vec!["certs", "export"], "--dir <DIR>"),
+        (vec!["cluster", "setup"], "hint: pass --yes"),
+        (vec!["cluster", "setup", "--kubeconfig=other.yaml"], "not the cluster of a kubeconfig"),
+        (vec!["cluster", "setup", "--domain=203.0.113.7"], "expected a domain such as apps.example.com"),
+        (vec!["cluster", "setup", "--restore=file", "--local-backups"], "cannot be used with"),
     ] {
         let output = run(&args);
         assert_eq!(output.status.code(), Some(2), "{args:?}");

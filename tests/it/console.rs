@@ -124,6 +124,23 @@ fn it_has_the_parts_and_the_rights_of_the_families_that_are_installed() {
 }
 
 #[test]
+fn of_the_backups_it_reads_only_the_installations_own_key() {
+    let of = |set: &[&str]| {
+        let mut rules = rules(&embedded("apps", set).unwrap());
+        rules.retain(|rule| rule["resourceNames"].to_string().contains("bko-backup"));
+        Vec::from_iter(grants(&rules.into()))
+    };
+    assert_eq!(of(&["backup.url=/mnt/nas/bko"]), ["get secrets."]);
+    assert!(of(&[]).is_empty());
+}
+
+#[test]
+fn its_test_of_a_bucket_knows_the_clusters_public_addresses() {
+    let settings = settings(&embedded("apps", &["network.serverAddresses=[203.0.113.7/32]"]).unwrap());
+    assert_eq!(settings["parts"]["installation"]["closedNetworks"], json!(["203.0.113.7/32"]));
+}
+
+#[test]
 fn for_its_pages_it_reads_all_that_is_installed_but_no_secret_and_logs_only_in_cells() {
     let cells = "delivery.cells=[{name: c0, namespace: dk-c0}]";
     let farm = "gateway.domains=[b.example.org],mirror.enabled=true,warmPool.replicas=1,certs.mode=cert-manager";

@@ -534,5 +534,5 @@ fn list_prints_names_and_descriptions() {
     let output = bko(&["profile", "list", "--output", "json"]);
     let list: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(list[3]["name"], "dev");
-    assert!(text(&bko(&["profile", "list"]).stdout).contains("\ndefault   Any cluster"));
+    assert!(text(&bko(&["profile", "list"]).stdout).contains("\ndefault       Any cluster"));
 }

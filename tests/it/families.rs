@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_backup_cluster::LOCAL_FOLDER;
 use bko_core::bundle::{Bundle, embedded};
 use bko_core::manifest::{self, Rendered};
 use bko_core::profile::{self, Request};
@@ -130,6 +131,39 @@ fn a_folder_for_backups_needs_no_key_and_each_of_its_claims_has_a_volume() {
         let volume = &body("PersistentVolume", None, claim["spec"]["volumeName"].as_str().unwrap())["spec"];
         assert!(volume["hostPath"]["path"] == "/mnt/nas/bko" && volume["claimRef"]["namespace"] == namespace);
         assert_eq!(volume["persistentVolumeReclaimPolicy"], "Retain");
+    }
+}
+
+#[test]
+fn a_location_without_recipients_gets_a_key_whose_seed_no_data_job_can_mount() {
+    let own = format!("backup.recipients=[{}]", bko_backup::Identity::derive(&[7; 32]).recipient());
+    let made = ["buildkit-operator/bko-backup-identity", "bko-backup/bko-backup-recipient"];
+    for (recipients, secrets) in [(None, &made[..]), (Some(own), &[][..])] {
+        let set = Vec::from_iter(recipients.into_iter().chain([format!("backup.url={LOCAL_FOLDER}")]));
+        let bundle = PLATFORM.bundle().unwrap();
+        let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named("server", "i:1") }).unwrap();
+        let rendered = manifest::render(bundle, &profile, &values).unwrap();
+        let generated = rendered.generated.iter().filter(|secret| secret.component == "backup-place");
+        assert_eq!(Vec::from_iter(generated.map(|secret| format!("{}/{}", secret.namespace, secret.name))), secrets);
+        let map = rendered.objects.iter().find(|it| it.id.kind == "ConfigMap" && it.id.name == "bko-apps").unwrap();
+        let settings = map.body["data"]["settings.json"].as_str().unwrap();
+        let place = serde_json::from_str::<bko_apps_core::config::Config>(settings).unwrap().backup;
+        assert_eq!(place.own_key, !secrets.is_empty());
+    }
+}
+
+#[test]
+fn apps_are_told_that_the_loss_of_the_server_is_not_covered_until_the_location_is_outside() {
+    for (profile, url, said) in [
+        ("server", "", Some("nothing is backed up")),
+        ("server", LOCAL_FOLDER, Some("on its own disk")),
+        ("server", "s3://backups/one", None),
+        ("default", "", None),
+    ] {
+        let request = Request { set: vec![format!("backup.url={url}")], ..Request::named(profile, "i:1") };
+        let (_, values) = profile::resolve(PLATFORM.bundle().unwrap(), &request).unwrap();
+        let notices = PLATFORM.notices(&values).concat();
+        assert!(said.map_or(notices.is_empty(), |said| notices.contains(said)), "{profile} {url}: {notices}");
     }
 }
 

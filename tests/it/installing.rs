@@ -1,4 +1,6 @@
-//! How the executable gets to a user: `cargo install --git`, and the commit in `--version`.
+//! How the executable gets to a user: the install script, `cargo install --git`, and the commit in `--version`.
+
+mod script;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,5 +1,7 @@
 //! Own components of a profile, read from folders by `export` and `profile show`.
 
+mod images;
+
 use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -144,6 +146,50 @@ fn a_patch_file_reaches_an_own_component() {
 }
 
 #[test]
+fn a_secret_without_data_is_exported_for_its_operator_to_fill() {
+    let empty = "apiVersion: v1\nkind: Secret\nmetadata: {name: hook, labels: {part: hook}}\ndata: {}\n";
+    let home = home(&[("shop/hook.yaml", empty)]);
+    let objects = exported(home.path(), &[]);
+    let secrets = Vec::from_iter(of_shop(&objects).into_iter().filter(|object| object["kind"] == "Secret"));
+    assert!(secrets.len() == 1 && secrets[0]["metadata"]["labels"]["part"] == "hook", "{secrets:?}");
+    let note = std::fs::read_to_string(home.path().join("out/README.md")).unwrap();
+    assert!(note.contains("- `kube-system/shop`: `password`") && !note.contains("kube-system/hook"), "{note}");
+}
+
+#[test]
+fn a_patch_changes_the_standard_labels_of_an_own_object_but_not_the_installers() {
+    let with_label = |key: &str| {
+        let patch = format!("metadata: {{labels: {{app.kubernetes.io/{key}: v2}}}}");
+        let profile = format!("{PROFILE}patches: [{{target: {{kind: Deployment, name: shop}}, patch: '{patch}'}}]\n");
+        home(&[("mine.yaml", profile.as_str())])
+    };
+    let objects = exported(with_label("version").path(), &[]);
+    assert_eq!(of_shop(&objects)[2]["metadata"]["labels"]["app.kubernetes.io/version"], "v2");
+    let said = String::from_utf8(export(with_label("managed-by").path(), &[]).stderr).unwrap();
+    assert!(said.contains("cannot change the label \"app.kubernetes.io/managed-by\""), "{said}");
+}
+
+#[test]
+fn the_examples_of_the_manual_work_as_they_stand() {
+    let page = std::fs::read_to_string("docs/operate/components.md").unwrap();
+    let mut examples = page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().unwrap());
+    let profile = examples.next().unwrap();
+    let account = "apiVersion: v1\nkind: ServiceAccount\nmetadata: {name: metrics-server}\n";
+    let objects = exported(home(&[("mine.yaml", profile), ("metrics-server.yaml", account)]).path(), &[]);
+    assert!(objects.iter().any(|it| it["metadata"]["labels"]["bko-install/own-component"] == "metrics-server"));
+
+    // Each of the others is part of a component's entry.
+    let entry: String = examples.flat_map(str::lines).map(|line| format!("    {line}\n")).collect();
+    let profile = profile.replace("./metrics-server.yaml", "./db.yaml.j2") + entry.as_str();
+    let cluster = "apiVersion: postgresql.cnpg.io/v1\nkind: Cluster\nmetadata: {name: db}\nspec:\n  \
+                   instances: {{ values.replicas }}\n  imageName: {{ values.image }}\n";
+    let set = ["--set", "components.metrics-server.replicas=3,images.registry=mirror.example"];
+    let objects = exported(home(&[("mine.yaml", profile.as_str()), ("db.yaml.j2", cluster)]).path(), &set);
+    let cluster = objects.iter().find(|object| object["kind"] == "Cluster").unwrap();
+    assert_eq!(cluster["spec"], json!({"instances": 3, "imageName": "mirror.example/shop:1.4"}));
+}
+
+#[test]
 fn what_would_be_misread_is_refused_with_its_place() {
     let profile = |old: &str, new: &str| ("mine.yaml", PROFILE.replace(old, new));
     let file = |name: &'static str, text: &str| (name, text.to_owned());
@@ -164,6 +210,7 @@ fn what_would_be_misread_is_refused_with_its_place() {
         (profile("runlevel", "level"), "unknown field `level`"),
         (profile("    namespace: kube-system\n", ""), "shop/all.yaml:4: Deployment shop: has no namespace"),
         (profile("group: example.org, ", ""), "it has no Widget of group \"\""),
+        (profile("values: {size: 1}", "images: [Big Image]"), "images: \"Big Image\" is not an image reference"),
         (profile("size: 1", "size: 1.5"), "value \"size\": expected a string, an integer"),
         (profile("extends: dev", "extends: dev\npatches: [{path: p.yaml}]"), "\"p.yaml\" does not exist"),
     ]) {

@@ -1,5 +1,7 @@
 //! The dashboard's pages against the API that they are made of.
 
+mod home;
+
 use std::collections::BTreeSet;
 
 use bko_install::PARTS;

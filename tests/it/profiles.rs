@@ -149,10 +149,8 @@ fn a_profile_is_checked_as_a_whole() {
             "description: d\nextends: default\nrunlevels:\n  rc4:\n    - web\n",
             vec!["my.yaml:5: component \"web\" is in rc3 already"],
         ),
-        (
-            "extends: devv\n",
-            vec!["my.yaml: has no description", "my.yaml:1: unknown profile \"devv\": there are default, one"],
-        ),
+        ("extends: devv\n", vec!["my.yaml:1: unknown profile \"devv\": there are default, one"]),
+        ("# Nothing.\n", vec!["my.yaml: has no description"]),
         (
             "description: 1\nextends: 1\nrunlevels: 1\nvalues: 1\n",
             vec![
@@ -290,7 +288,21 @@ fn every_profile_of_the_bundle_is_listed() {
     let names: Vec<_> = profiles.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(
         names,
-        ["apps", "default", "delivery", "dev", "eks", "gitops", "gke", "ha", "local", "oci", "ovh", "server"]
+        [
+            "apps",
+            "default",
+            "delivery",
+            "dev",
+            "eks",
+            "gitops",
+            "gke",
+            "ha",
+            "local",
+            "oci",
+            "ovh",
+            "server",
+            "small-server"
+        ]
     );
     assert!(profiles.iter().all(|(_, description)| !description.is_empty()));
 }

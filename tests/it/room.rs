@@ -2,10 +2,14 @@
 
 use bko_apps_core::config::Config;
 use bko_apps_core::priority::Rank;
+use bko_apps_core::quantity::millis;
+use bko_apps_core::render::build_resources;
+use bko_apps_data_core::resize;
 use bko_core::manifest::Rendered;
 use bko_farm_core::install::daemon;
 use serde_json::{Value, json};
 
+use crate::apps::list;
 use crate::rendering::embedded;
 
 fn object<'a>(rendered: &'a Rendered, kind: &str, name: &str) -> Option<&'a Value> {
@@ -103,4 +107,71 @@ fn the_server_is_closed_to_daemons_but_for_the_ports_of_the_edge() {
     });
     assert_eq!(egress("bko-apps-daemons")[2], open);
     assert_eq!(config(&rendered).server_addresses, ["203.0.113.7/32", "2001:db8::7/128"]);
+}
+
+/// Thousandths of a byte as MiB.
+fn mebibytes(millis: i128) -> i128 {
+    (millis / 1000) >> 20
+}
+
+/// The MiB that a container, or a rule for daemons, reserves.
+fn request(owner: &Value) -> i128 {
+    mebibytes(owner["resources"]["requests"]["memory"].as_str().map_or(0, |text| millis(text).unwrap()))
+}
+
+/// The MiB that the scheduler counts for a pod. An init container that is restarted runs beside the others.
+fn reserved(pod: &Value) -> i128 {
+    let (sidecars, steps): (Vec<_>, Vec<_>) =
+        list(&pod["initContainers"]).partition(|it| it["restartPolicy"] == "Always");
+    let running: i128 = list(&pod["containers"]).chain(sidecars).map(request).sum();
+    steps.into_iter().map(request).fold(running, i128::max)
+}
+
+/// The same for a workload that the controller of add-ons makes, by the snapshot that pins it.
+fn reserved_in(snapshot: &str, kind: &str) -> i128 {
+    let text = std::fs::read_to_string(format!("src/apps/data/core/tests/snapshots/{snapshot}.snap")).unwrap();
+    let writes: Value = serde_yaml::from_str(text.splitn(3, "---\n").last().unwrap()).unwrap();
+    let mut objects = list(&writes).filter_map(Value::as_object).flat_map(|write| write.values());
+    reserved(&objects.find(|object| object["kind"] == kind).unwrap()["spec"]["template"]["spec"])
+}
+
+#[test]
+fn a_server_of_2_gb_has_room_for_a_rollout_a_backup_and_a_build_at_once() {
+    // The least memory that `cluster check` accepts, less what `cluster prepare` reserves of it.
+    const ALLOCATABLE: i128 = 1850 - 448;
+    // CoreDNS and metrics-server.
+    const K3S_PODS: i128 = 140;
+    let set = [
+        "backup.url=s3://backups/one",
+        "backup.secret=s3",
+        "backup.recipients=age16k4nyayu6mtu5rffjpg52g3ncyx29hxrhg37a2d64u9f4hrmhcsqk9a7gm",
+        "apps.logs.enabled=true",
+    ];
+    let rendered = embedded("small-server", &set).unwrap();
+    let workloads = rendered.objects.iter().filter(|object| object.id.group == "apps");
+    let platform: i128 = workloads.map(|workload| reserved(&workload.body["spec"]["template"]["spec"])).sum();
+
+    let config = config(&rendered);
+    let default_size = mebibytes(millis(&config.sizes[&config.default_size].memory).unwrap());
+    let instance = default_size * i128::from(config.default_memory_percent) / 100;
+    let database = mebibytes(resize::resources(None, &config).unwrap().amount("memory").unwrap());
+    let (streamer, backup) = (reserved_in("postgres_log_s3", "Deployment"), reserved_in("postgres_dump", "Job"));
+    let rules = file(&rendered, "buildkit-operator-project-defaults", "rules.yaml");
+    let rule = serde_yaml::from_str::<Value>(rules).unwrap()["rules"][0].clone();
+    let mut daemon = daemon_pod(&rendered);
+    daemon["containers"][0]["resources"] = rule["resources"].clone();
+    let build = mebibytes(build_resources().amount("memory").unwrap());
+
+    let of_app = [instance, instance, database, streamer, backup, reserved(&daemon), build];
+    assert_eq!(of_app, [64, 64, 256, 48, 128, 64, 64]);
+    let total = K3S_PODS + platform + of_app.iter().sum::<i128>();
+    assert!(total <= ALLOCATABLE, "pods reserve {total} MiB, of which the platform reserves {platform}");
+    assert!(request(&rule) < instance, "the kernel would kill an app before a build of the same size");
+}
+
+#[test]
+fn the_kernel_kills_the_only_edge_last() {
+    let rendered = embedded("server", &[]).unwrap();
+    let pod = &object(&rendered, "Deployment", "bko-edge").unwrap()["spec"]["template"]["spec"];
+    assert_eq!(pod["priorityClassName"], "system-node-critical");
 }

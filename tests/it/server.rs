@@ -4,6 +4,7 @@ use bko_apps_core::api::Issuer;
 use bko_apps_install::{configuration, host_ports, next_steps};
 use bko_core::derive::NODES;
 use bko_core::entry_point::{Addresses, EntryPoint};
+use bko_core::first_use;
 use bko_core::manifest::Rendered;
 use bko_core::preflight::pods::trials;
 use bko_core::preflight::requirements::{Listed, Observed};
@@ -145,6 +146,28 @@ fn only_a_new_installation_on_one_server_gets_the_log_store() {
         let request = Request { set, ..Request::named(profile, "example.com/image:1") };
         let (_, values) = profile::resolve(PLATFORM.bundle().unwrap(), &request).unwrap();
         assert_eq!((derivation.read)(&values, &Observed::default()), want, "{profile} {drains}");
+    }
+}
+
+#[test]
+fn only_a_new_installation_on_one_server_starts_garage_with_the_first_bucket() {
+    const VALUE: &str = "apps.buckets.startOnFirstUse";
+    let derivation = bko_apps_install::FAMILY.derivations.iter().find(|it| it.value == VALUE).unwrap();
+    assert!(derivation.is_due(true, false, &[]) && !derivation.is_due(false, false, &[]));
+    for (profile, want) in [("server", Some(json!(true))), ("apps", None)] {
+        let request = Request::named(profile, "example.com/image:1");
+        let (_, values) = profile::resolve(PLATFORM.bundle().unwrap(), &request).unwrap();
+        assert_eq!((derivation.read)(&values, &Observed::default()), want, "{profile}");
+    }
+    // The second number is that of an export.
+    for (is_on, replicas) in [(true, json!([0, null])), (false, json!([1, 1]))] {
+        let rendered = server(&[&format!("{VALUE}={is_on}")]);
+        let installed = body(&rendered, "StatefulSet bko-apps/garage");
+        let mut exported = rendered.objects.iter().find(|it| *it.body == *installed).unwrap().clone();
+        first_use::leave_replicas_out(&mut exported);
+        assert_eq!(json!([installed["spec"]["replicas"], exported.body["spec"]["replicas"]]), replicas);
+        assert_eq!(first_use::is_unused_claim(body(&rendered, "PersistentVolumeClaim bko-apps/garage")), is_on);
+        assert_eq!(configuration(&rendered).unwrap().garage.unwrap().starts_on_first_use, is_on);
     }
 }
 

@@ -116,6 +116,7 @@ fn the_release_archive_is_complete_and_the_same_each_time() {
     assert_eq!(sh(&folder.join(&name), "cat THIRD-PARTY-LICENSES bko-install.cdx.json"), "notices\nsbom");
     let readme = sh(&folder.join(&name), "cat README.md");
     assert!(readme.starts_with("# bko-install 1.2.3 ") && !readme.contains('@') && !readme.contains("]("), "{readme}");
+    sh(folder, "BKO_RELEASES_URL=one BKO_INSTALL_DIR=bin sh one/install.sh; cmp program bin/bko-install");
 
     // The sums are those of this version, for both architectures.
     let other = if cfg!(target_arch = "aarch64") { "x86_64" } else { "aarch64" };

@@ -129,10 +129,34 @@ fn a_blank_key_lifts_no_restriction_and_drops_nothing_in_silence() {
     }
     let mut both = of_file("server.replicas: 3");
     both.files.push(("w.yaml".into(), "server.replicas:\ngateway.replicas:\n".into()));
+    let default = resolve(&request(&[])).unwrap().get("gateway.replicas").unwrap().clone();
+    let kept = format!(
+        "w.yaml:2: value \"gateway.replicas\" is blank or null, so it keeps its default {default}; give it a value instead"
+    );
     assert_eq!(
         warnings(&both),
-        ["w.yaml:1: value \"server.replicas\" is blank or null, so its earlier contents are dropped"]
+        ["w.yaml:1: value \"server.replicas\" is blank or null, so its earlier contents are dropped", kept.as_str()]
     );
+}
+
+#[test]
+fn null_in_a_values_file_removes_a_limit_as_with_helm() {
+    let memory = of_file("server:\n  resources: {limits: {memory: null}}\n");
+    assert_eq!((overrides(&memory), warnings(&memory).len()), (json!({"server.resources.limits.memory": ""}), 0));
+    let both = json!({"server.resources.limits.cpu": "", "server.resources.limits.memory": ""});
+    assert_eq!(overrides(&of_file("server: {resources: {limits: null}}")), both);
+    let all = of_file("server: {resources: null}");
+    assert_eq!(overrides(&all), both);
+    assert!(warnings(&all)[0].contains("\"server.resources.requests.cpu\" is blank or null, so it keeps its default"));
+    assert_eq!(overrides(&of_file("server:\n  # replicas: 3\n")), json!({}));
+
+    // An argument and a profile return to the default, and say so.
+    let text = "extends: default\nvalues: {server.resources.limits.memory: null}".to_owned();
+    let in_profile = Request { profile: profile::ProfileSource::File { path: "p.yaml".into(), text }, ..request(&[]) };
+    for request in [request(&["server.resources.limits.memory=null"]), in_profile] {
+        assert_ne!(resolve(&request).unwrap().get("server.resources.limits.memory").unwrap(), "");
+        assert!(warnings(&request)[0].ends_with("set it to \"\" instead"), "{:?}", warnings(&request));
+    }
 }
 
 #[test]

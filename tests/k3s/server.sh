@@ -4,13 +4,18 @@
 #   server.sh run PROGRAM [FLAG…]     becomes one of the parts of k3s
 #   server.sh runs PROGRAM            fails if that part has ended
 #   server.sh stop PROGRAM            ends that part
-#   server.sh deploy                  starts the pods that k3s brings
+#   server.sh apply                   creates the objects that k3s brings
+#   server.sh deploy                  does that, and waits for their pods
 #   server.sh halt                    takes the server's power
 #   server.sh erase                   empties the disk of a halted server
+#   server.sh bare                    takes k3s and the platform off an erased server, and gives it `systemctl`
+#   server.sh files                   lists what was written to the server
+#   server.sh oom-kills               lists the cgroups in which the kernel has killed a process for lack of memory
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 cgroup=${BKO_SANDBOX_CGROUP:?this script runs only in the sandbox of a test}
 root=/run/bko own=/run/bko/k3s data=/var/lib/rancher/k3s parts=${BKO_CACHE:?}/k3s
+backups=/var/lib/bko-backups
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
     group=/sys/fs/cgroup/$cgroup limit=memory.max swap=memory.swap.max
 else
@@ -46,6 +51,16 @@ furnish() { # MEMORY DISK
     mkfs.ext4 -q -m 0 -O ^has_journal "$image"
     mount -o loop,nobarrier,noinit_itable "$image" $data
     mkdir -m 700 $data/storage
+
+    # What the platform's commands write beyond /etc and /var must not reach the machine either.
+    mkdir -p $root/overlay/bin/{upper,work}
+    mount -t overlay -o lowerdir=/usr/local/bin,upperdir=$root/overlay/bin/upper,workdir=$root/overlay/bin/work \
+        overlay /usr/local/bin
+    for sysctl in /proc/sys/{user/max_user_namespaces,kernel/{unprivileged_userns_clone,apparmor_restrict_unprivileged_*}}; do
+        [ -f "$sysctl" ] || continue
+        cat "$sysctl" >"$own/${sysctl##*/}"
+        mount --bind "$own/${sysctl##*/}" "$sysctl"
+    done
 
     # A user namespace may mount /proc only where one is fully visible.
     mkdir $own/proc
@@ -108,8 +123,12 @@ stop() { # PROGRAM
     while grep -qx "$id" "$group/system/cgroup.procs"; do sleep 0.1; done
 }
 
-deploy() {
+apply() {
     sed "s|@COREDNS@|$(command -v coredns)|; s|@PARTS@|$parts|" "$here/addons.yaml" | kubectl apply --server-side --filename -
+}
+
+deploy() {
+    apply
     kubectl --namespace kube-system rollout status deployment --timeout=240s
     iptables --wait --list-rules KUBE-ROUTER-FORWARD >/dev/null
 }
@@ -136,6 +155,33 @@ halt() {
 
 erase() {
     rm -rf --one-file-system $data/server $data/storage/* $data/agent $root/ipam /etc/rancher/k3s/config.yaml*
+}
+
+bare() {
+    # These paths are covered only in a sandbox that `furnish` has prepared.
+    mountpoint -q $data
+    mountpoint -q /usr/local/bin
+    if [ ! -d $own/release ]; then
+        mkdir -p $own/release $backups $data/bko-backups
+        mv $own/bin/k3s $own/release
+        install -m 644 "$here/installer.sh" $own/release/install.sh
+        install -m 644 "$BKO_CACHE/bin/pause.tar" "$own/release/k3s-airgap-images-amd64.tar"
+        mount --bind $data/bko-backups $backups
+    fi
+    find $backups -mindepth 1 -delete
+    chown 0:0 $backups && chmod 00755 $backups
+    rm -rf /etc/rancher /etc/sysctl.d/*-bko-install.conf /usr/local/bin/{k3s,bko-install} /var/lib/bko-install $own/systemd \
+        /etc/systemd/system/{,multi-user.target.wants/}{k3s,bko-}*
+    mkdir -p $own/systemd /run/systemd/system /etc/systemd/system
+    install "$here/systemctl.sh" $own/bin/systemctl
+}
+
+files() {
+    find $root/overlay/{etc,var,bin}/upper $data -type d -printf '%p\n' -o -printf '%p %s %T@\n' | sort
+}
+
+oom-kills() {
+    grep -rlsE --include=memory.oom_control --include=memory.events.local '^oom_kill [1-9]' "$group" || true
 }
 
 "$@"

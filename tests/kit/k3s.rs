@@ -3,11 +3,12 @@
 //! One cgroup holds Kubernetes and its pods, and one disk all that they store. Tests, their servers and the local
 //! registry are outside of both.
 
+mod bare;
 mod settings;
 mod traefik;
 
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::core::v1;
@@ -16,6 +17,7 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
 
+pub use self::bare::{BareServer, RELEASE};
 use self::settings::Settings;
 pub use self::traefik::add_traefik;
 use crate::machine::Machine;
@@ -23,9 +25,7 @@ use crate::node::NAME;
 use crate::process::{Process, START, answers, output};
 use crate::{ADDRESS, Family, Node, ROOT, container_runtime, control_plane, eventually, registry, repository, sandbox};
 
-/// The server's memory, in bytes.
-pub const MEMORY: u64 = 4 << 30;
-/// The size of its disk.
+/// The size of the server's disk, unless a test chooses another [`Size`].
 pub const DISK: u64 = 8 << 30;
 /// Where the disk is mounted.
 pub const DATA: &str = "/var/lib/rancher/k3s";
@@ -53,16 +53,34 @@ const PROGRAMS: [&str; 8] = [
 /// Where the programs of the node begin in [`PROGRAMS`].
 const AGENT: usize = 5;
 
-static IS_CHOSEN: AtomicBool = AtomicBool::new(false);
+/// A server's memory and disk, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Size {
+    pub memory: u64,
+    pub disk: u64,
+}
+
+impl Default for Size {
+    fn default() -> Self {
+        Self { memory: 4 << 30, disk: DISK }
+    }
+}
+
+static CHOSEN: OnceLock<Size> = OnceLock::new();
 
 /// Makes the node of this program the k3s node. Call it before [`enter`](crate::enter); a test says
 /// [`on_k3s`](crate::Test::on_k3s) instead.
 pub fn choose() {
-    IS_CHOSEN.store(true, Ordering::Relaxed);
+    choose_size(Size::default());
+}
+
+/// The same for a server of another size. The first choice stays.
+pub fn choose_size(size: Size) {
+    CHOSEN.get_or_init(|| size);
 }
 
 pub fn is_chosen() -> bool {
-    IS_CHOSEN.load(Ordering::Relaxed)
+    CHOSEN.get().is_some()
 }
 
 /// The one of two things that suits the node.
@@ -79,14 +97,19 @@ fn script(arguments: &[&str]) -> Command {
 /// Prepares the sandbox, before any program starts.
 pub(crate) async fn furnish() -> Result<()> {
     ensure!(Family::chosen() == Family::V4, "the k3s node has only IPv4");
-    output(script(&["furnish", &MEMORY.to_string(), &DISK.to_string()])).await?;
+    let Size { memory, disk } = CHOSEN.get().context("the k3s node is not chosen")?;
+    output(script(&["furnish", &memory.to_string(), &disk.to_string()])).await?;
     configure()
 }
 
 /// Writes what the server's owner would have set before k3s first starts.
 fn configure() -> Result<()> {
     std::fs::write(settings::FILE, "disable: [traefik]\n")?;
-    // An image that the kubelet has collected comes back, if a test has pushed it to the local registry.
+    mirror_docker_hub()
+}
+
+/// An image that the kubelet has collected comes back, if a test has pushed it to the local registry.
+fn mirror_docker_hub() -> Result<()> {
     std::fs::create_dir_all(format!("{REGISTRIES}/docker.io"))?;
     let mirror = format!("[host.\"http://{}\"]\ncapabilities = [\"pull\", \"resolve\"]\n", registry::address());
     Ok(std::fs::write(format!("{REGISTRIES}/docker.io/hosts.toml"), mirror)?)
@@ -129,7 +152,7 @@ async fn start(node: &Node, programs: &[&str]) -> Result<()> {
 
 /// Starts the node and the pods of k3s, once the control plane runs and containerd has its images.
 pub(crate) async fn start_agent(node: &Node) -> Result<()> {
-    std::fs::copy(node.kubeconfig(), KUBECONFIG)?;
+    write_kubeconfig(node)?;
     start(node, &PROGRAMS[AGENT..]).await?;
     let metadata = json!({
         "labels": {"node.kubernetes.io/instance-type": "k3s", "node-role.kubernetes.io/control-plane": "true"},
@@ -138,6 +161,13 @@ pub(crate) async fn start_agent(node: &Node) -> Result<()> {
     patch(node, json!({"metadata": metadata, "spec": {"podCIDR": Machine::sandbox().pods()}})).await?;
     follow_settings(node).await?;
     output(script(&["deploy"])).await.map(drop)
+}
+
+/// A command may read the file meanwhile, so it is replaced by a rename.
+fn write_kubeconfig(node: &Node) -> Result<()> {
+    let new = format!("{KUBECONFIG}.new");
+    std::fs::copy(node.kubeconfig(), &new)?;
+    Ok(std::fs::rename(new, KUBECONFIG)?)
 }
 
 /// Does what k3s itself does with its configuration at a start.
@@ -214,10 +244,24 @@ pub async fn reinstall(node: &Node) -> Result<()> {
     output(script(&["halt"])).await?;
     output(script(&["erase"])).await?;
     configure()?;
+    start_on_an_empty_disk(node).await?;
+    start_agent(node).await
+}
+
+/// Starts the control plane and containerd, which gets the images that tests imported.
+async fn start_on_an_empty_disk(node: &Node) -> Result<()> {
     container_runtime::configure(&Machine::sandbox())?;
     start(node, &PROGRAMS[..AGENT]).await?;
-    node.import_again().await?;
-    start_agent(node).await
+    node.import_again().await
+}
+
+/// The cgroups of the server in which the kernel has killed a process for lack of memory. That of a pod has the pod's
+/// UID in its path, and ends with the pod.
+///
+/// # Errors
+/// The node is another.
+pub async fn oom_kills() -> Result<Vec<String>> {
+    Ok(output(script(&["oom-kills"])).await?.lines().map(str::to_owned).collect())
 }
 
 /// In bytes.

@@ -43,7 +43,7 @@ pub struct Test<T> {
     name: String,
     isolation: Isolation,
     guard: bool,
-    on_k3s: bool,
+    k3s: Option<k3s::Size>,
     family: Family,
     is_in_ci: bool,
     parts: Vec<Part>,
@@ -62,7 +62,7 @@ where
         name: name.replace(' ', ""),
         isolation: Isolation::Shared,
         guard: false,
-        on_k3s: false,
+        k3s: None,
         family: Family::V4,
         is_in_ci: true,
         parts: Vec::new(),
@@ -99,7 +99,12 @@ impl<T: Tier> Test<T> {
 
     /// It runs alone on the [`k3s`] node.
     pub fn on_k3s(self) -> Self {
-        Self { on_k3s: true, ..self.alone() }
+        self.on_k3s_with(k3s::Size::default())
+    }
+
+    /// The same on a server of this size.
+    pub fn on_k3s_with(self, size: k3s::Size) -> Self {
+        Self { k3s: Some(size), ..self.alone() }
     }
 
     /// It runs alone on a cluster that has only IPv6.
@@ -164,8 +169,8 @@ impl<T: Tier> Test<T> {
 
     /// Makes the tier that starts next the kind that this test needs.
     pub(crate) fn choose_tier(&self) {
-        if self.on_k3s {
-            k3s::choose();
+        if let Some(size) = self.k3s {
+            k3s::choose_size(size);
         }
         self.family.choose();
     }

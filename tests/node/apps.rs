@@ -132,9 +132,9 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
         test!(outages::a_location_that_fails_loses_nothing_older),
         test!(kills::a_killed_run_loses_nothing_older),
     ];
+    let guide = test!(server::guide::one_command_sets_up_a_small_server_and_another_restores_it);
     let one_server = [
-        test!(server::one_command_serves_an_app_and_a_restart_loses_nothing),
-        test!(server_life::a_server_is_used_backed_up_lost_and_restored),
+        test!(server_life::a_server_is_used_backed_up_lost_and_restored).limit(Duration::from_secs(3600)),
         test!(private_images::every_pod_pulls_from_a_registry_with_a_login),
         test!(crowd::ten_apps_deploy_on_a_small_server),
         test!(greed::a_build_that_takes_everything_ends_alone),
@@ -168,6 +168,7 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
     let groups = [
         (Part::Soak, 1200, soak),
         (Part::Backups, 1200, backups),
+        (Part::Machines, 7000, vec![guide.on_k3s_with(server::guide::SIZE)]),
         (Part::Machines, 2400, one_server.map(Test::on_k3s).into()),
         (Part::Machines, 7000, unattended.map(Test::on_k3s).into()),
         (Part::Integrations, 1200, integrations),

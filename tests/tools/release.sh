@@ -1,6 +1,6 @@
 #!/bin/bash
-# Writes the archive of a release, its checksum beside it, and SHA256SUMS of that version's archives: `make release`.
-#   release.sh EXECUTABLE NOTICES SBOM OUT-FOLDER
+# Writes a release's archive with its checksum, and SHA256SUMS and install.sh for that version's archives: `make release`.
+#   [BKO_RELEASES_URL=URL] release.sh EXECUTABLE NOTICES SBOM OUT-FOLDER
 # The same files give the same bytes. The executable is run for its version, man pages and completions, under qemu-user
 # if it is for the other architecture.
 set -euo pipefail
@@ -60,4 +60,5 @@ tar --create --directory "$scratch" --format=gnu --sort=name --owner=0 --group=0
 mkdir -p -- "$out"
 mv -- "$scratch/$name.tar.gz" "$scratch/$name.tar.gz.sha256" "$out"
 (cd -- "$out" && sha256sum "bko-install-$version"-{aarch64,x86_64}-linux.tar.g[z] >SHA256SUMS)
-echo "wrote $out/$name.tar.gz, its .sha256 and SHA256SUMS: $said"
+"$project/tests/tools/install-script.sh" "$out" "$version"
+echo "wrote $out/$name.tar.gz, its .sha256, SHA256SUMS and install.sh: $said"

@@ -15,14 +15,15 @@ use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
+use bko_apps_notify::{Ledger, Stored};
 use bko_base::clock::Clock;
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Signal, Source};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, future};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Namespace;
-use kube::{Client, ResourceExt as _};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use kube::{Api, Client, ResourceExt as _};
 use tokio::sync::watch;
 
 use self::lineage::Lineage;
@@ -38,8 +39,10 @@ use crate::projects::ops::{inspect, rights};
 
 /// How long a call waits for a watch's first list.
 const FILL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long all callers share what was read of the installation's backups.
+/// How long all callers share what was read of the installation's settings, backups and notifications.
 const INSTALLATION_KEPT: Duration = Duration::from_secs(15);
+/// Home waits for the state of notifications, and can do without it.
+const NOTIFICATIONS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Console {
     pub(crate) client: Client,
@@ -50,8 +53,25 @@ pub(crate) struct Console {
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
     snapshots: Snapshots,
-    /// With the time at which it was read. It is locked while the next is read.
-    installation: tokio::sync::Mutex<Option<(Instant, Arc<Installation>)>>,
+    installation: Shared<Installation>,
+    notifications: Shared<Option<Ledger>>,
+}
+
+/// A value that all callers share, with the time at which it was read. It is locked while the next is read.
+#[derive(Default)]
+struct Shared<T>(tokio::sync::Mutex<Option<(Instant, Arc<T>)>>);
+
+impl<T> Shared<T> {
+    /// `read` runs only if the value is older than [`INSTALLATION_KEPT`].
+    async fn get(&self, read: impl Future<Output = T>) -> Arc<T> {
+        let mut kept = self.0.lock().await;
+        if let Some((_, value)) = kept.as_ref().filter(|(since, _)| since.elapsed() < INSTALLATION_KEPT) {
+            return value.clone();
+        }
+        let value = Arc::new(read.await);
+        *kept = Some((instant(), value.clone()));
+        value
+    }
 }
 
 enum Process {
@@ -123,8 +143,8 @@ fn parent(namespaces: &Cache<Namespace>, name: &str) -> Option<String> {
 
 impl Console {
     fn new(client: Client, process: Process) -> Self {
-        let (listings, snapshots, installation, catalogue) = Default::default();
-        Self { client, max_projects: None, catalogue, process, listings, snapshots, installation }
+        let (listings, snapshots, installation, notifications, catalogue) = Default::default();
+        Self { client, max_projects: None, catalogue, process, listings, snapshots, installation, notifications }
     }
 
     /// The way to the endpoints for somebody who has a kubeconfig.
@@ -171,13 +191,17 @@ impl Console {
 
     /// What the installation backs up.
     pub(crate) async fn installation(&self) -> Arc<Installation> {
-        let mut kept = self.installation.lock().await;
-        if let Some((_, installation)) = kept.as_ref().filter(|(since, _)| since.elapsed() < INSTALLATION_KEPT) {
-            return installation.clone();
-        }
-        let installation = Arc::new(Installation::read(&self.client).await);
-        *kept = Some((instant(), installation.clone()));
-        installation
+        self.installation.get(Box::pin(Installation::read(&self.client))).await
+    }
+
+    /// The notifier's ledger, or none if it cannot be read.
+    pub(crate) async fn notifications(&self) -> Arc<Option<Ledger>> {
+        let read = async {
+            let maps = Api::<ConfigMap>::namespaced(self.client.clone(), NAMESPACE);
+            let map = tokio::time::timeout(NOTIFICATIONS_TIMEOUT, maps.get(bko_apps_notify::NAME)).await.ok()?.ok()?;
+            Some(Stored::from(map).ledger)
+        };
+        self.notifications.get(Box::pin(read)).await
     }
 
     /// The kept projects that a caller may see.

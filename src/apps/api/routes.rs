@@ -37,6 +37,7 @@ pub(crate) fn endpoints() -> Vec<Endpoint> {
         crate::routing::api::public_ports::endpoints,
         crate::routing::api::launcher::endpoints,
         crate::projects::api::health::endpoints,
+        crate::projects::api::guide::endpoints,
         crate::settings::api::endpoints,
         crate::processes::api::schedules::endpoints,
         crate::previews::api::endpoints,
@@ -77,7 +78,7 @@ pub(crate) fn number(call: &Call, name: &str) -> Outcome<u32> {
 #[cfg(test)]
 mod tests {
     use axum::http::Method;
-    use bko_api::Right::{ManagePlatform, View};
+    use bko_api::Right::{ManageOwners, ManagePlatform, View};
     use bko_api::{Need, Route};
 
     use super::*;
@@ -91,6 +92,7 @@ mod tests {
                     let is_read = method == Method::GET && label.is_none();
                     assert!(path.contains("{project}") && (is_read || right != View), "{id}")
                 }
+                Need::Platform(right) if id == "getSetupGuide" => assert_eq!(right, ManageOwners),
                 Need::Platform(right) => assert_eq!(right, ManagePlatform, "{id}"),
                 Need::Nothing => assert_eq!(id, "receiveWebhook"),
                 _ if ["getControllerState", "listFailedResources"].contains(&id) => assert_eq!(need, Need::SignIn),

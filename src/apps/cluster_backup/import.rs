@@ -40,7 +40,7 @@ pub(crate) struct Importer {
     secret: String,
     /// The operator's private keys.
     identities: Vec<Identity>,
-    /// `backup.recipients`.
+    /// `backup.recipients`, or the installation's own key.
     operators: Vec<Recipient>,
 }
 
@@ -50,8 +50,7 @@ impl Importer {
         let root = root.ok_or_else(|| hinted("no backup location is configured", "set backup.url"))?;
         let seed = seed(&installation.client, project).await?;
         let secret = dump::secret(&sources::key(&installation.client).await?, &project::namespace(project), &seed);
-        let listed = installation.values.get("backup.recipients").and_then(Value::as_array).into_iter().flatten();
-        let operators = listed.filter_map(Value::as_str).map(str::parse).collect::<Result<_>>()?;
+        let operators = installation.recipients().await?;
         Ok(Self { root, tag: inventory::tag(&seed), secret, identities, operators })
     }
 

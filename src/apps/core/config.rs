@@ -180,6 +180,9 @@ pub struct Garage {
     /// The host at which the edge serves the S3 API, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_host: Option<String>,
+    /// Whether it is installed without a pod, so that the controller must scale it up for a bucket.
+    #[serde(default)]
+    pub starts_on_first_use: bool,
 }
 
 /// CPU and memory of one instance.
@@ -253,6 +256,14 @@ pub struct Routing {
     /// Address ranges that may connect to `web`: those of a load balancer that is no pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub networks: Vec<String>,
+}
+
+/// The end of the names of sslip.io, whose DNS answers with the address that a name spells.
+pub const SSLIP_SUFFIX: &str = ".sslip.io";
+
+/// Whether a domain is the installation's own, and neither a name of a free DNS service nor a local one.
+pub fn is_own_domain(domain: &str) -> bool {
+    !domain.is_empty() && ![SSLIP_SUFFIX, ".nip.io", ".localhost"].iter().any(|end| domain.ends_with(end))
 }
 
 /// What is written for `web`.

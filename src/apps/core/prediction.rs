@@ -50,7 +50,7 @@ pub struct DataReturn {
     pub before: u32,
     /// The names of the volumes that copies replace.
     pub volumes: Vec<String>,
-    /// The same for databases.
+    /// The names of the databases that copies replace.
     pub databases: Vec<String>,
 }
 

@@ -33,6 +33,7 @@ mod kept_images;
 mod lost_volumes;
 mod masking;
 mod new_images;
+mod new_release;
 mod new_volumes;
 mod notices;
 mod once;

@@ -21,7 +21,7 @@ pub(super) const ADDRESSES: Derivation = Derivation::new(CLOSED, &[NODES], addre
 const ONE_SERVER: &str = "edge.hostPorts";
 const CLOSED: &str = "network.serverAddresses";
 /// Few builds need less, in MiB.
-const LEAST: u128 = 1024;
+const LEAST: u128 = 512;
 
 fn memory(values: &Values, observed: &Observed) -> Option<Value> {
     limit(&super::nodes(observed)?).filter(|_| is_on(values, ONE_SERVER)).map(Value::from)
@@ -59,13 +59,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn builds_get_three_eighths_of_the_smallest_node_and_at_least_a_gibibyte() {
+    fn builds_get_three_eighths_of_the_smallest_node_and_at_least_half_a_gibibyte() {
         let of = |sizes: &[&str]| {
             let nodes = Vec::from_iter(sizes.iter().map(|size| json!({"status": {"capacity": {"memory": size}}})));
             limit(&decode_all::<Node>(&nodes).unwrap())
         };
         assert_eq!(of(&["16Gi", "4194304Ki"]).as_deref(), Some("1536Mi"));
-        assert_eq!(of(&["2Gi"]).as_deref(), Some("1024Mi"));
+        assert_eq!(of(&["2Gi"]).as_deref(), Some("768Mi"));
+        assert_eq!(of(&["1Gi"]).as_deref(), Some("512Mi"));
         assert_eq!(of(&[]), None);
     }
 }

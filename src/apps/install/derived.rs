@@ -48,6 +48,10 @@ pub(super) const DERIVATIONS: &[Derivation] = &[
     super::disks::SOCKET,
     // Only a new installation on one server gets the log store, so an upgrade claims no memory or disk for it.
     Derivation::new(LOG_STORE, &[NODES], |values, _| suits_log_store(values).then_some(true.into())),
+    // An upgrade does not read it, since that would stop a Garage that has buckets.
+    Derivation::new("apps.buckets.startOnFirstUse", &[NODES], |values, _| {
+        super::is_on(values, "edge.hostPorts").then_some(true.into())
+    }),
     // An upgrade may read it, since running instances get the wait only with their next release.
     Derivation::new("apps.policyWaitSeconds", &[NODES], |values, observed| {
         let can_pull = super::private_images::projects_can_pull(values);

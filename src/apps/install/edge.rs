@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bko_apps_core::api::Issuer;
-use bko_apps_core::config::{Config, RoutingMode};
+use bko_apps_core::config::{Config, RoutingMode, SSLIP_SUFFIX};
 use bko_apps_core::edge::{NAME, NAMESPACE};
 use bko_base::dns;
 use bko_base::value::Format;
@@ -11,7 +11,7 @@ use bko_engine::cli::platform::NextSteps;
 use bko_workload::fields::MetadataExt as _;
 use k8s_openapi::api::core::v1::Service;
 
-use super::host_ports::{SPELLED, is_private};
+use super::host_ports::is_private;
 
 pub(super) const RESOLVER: Format =
     Format::text("resolver", "an address such as 192.0.2.53 or 192.0.2.53:53", |text| {
@@ -77,7 +77,7 @@ fn on_a_node(config: &Config, address: IpAddr) -> Vec<(&'static str, String)> {
             format!("{address} is a private address, so it is reachable only from its own network; {cure}"),
         ));
     }
-    if config.routing.domain.ends_with(SPELLED) {
+    if config.routing.domain.ends_with(SSLIP_SUFFIX) {
         let names =
             "the host names are resolved by sslip.io, a free third-party service, and change with the server's address";
         let cure = "to use your own domain, run again with `--set apps.routing.domain=DOMAIN`";

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use bko_apps_core::config::{SSLIP_SUFFIX, is_own_domain};
 use bko_base::network::ranges;
 use bko_core::derive::{Derivation, NODES};
 use bko_core::preflight::requirements::Observed;
@@ -12,9 +13,6 @@ use k8s_openapi::api::core::v1::Node;
 use serde_json::{Value, json};
 
 use super::{is_on, text};
-
-/// Its DNS answers with the address that a name spells.
-pub(super) const SPELLED: &str = ".sslip.io";
 
 const ADDRESS_VALUE: &str = "edge.publicAddress";
 const SELECTOR_VALUE: &str = "edge.nodeSelector";
@@ -43,8 +41,8 @@ pub fn brings(values: &Values) -> Vec<(&'static str, Value)> {
         let address = text(values, ADDRESS_VALUE).parse::<IpAddr>().ok().filter(|_| has_ports);
         return Vec::from_iter(address.map(|ip| ("apps.routing.domain", Value::from(spell(ip)))));
     }
-    // All users of such a service share one quota at the authority, which is often used up.
-    let is_own = ![SPELLED, ".nip.io", ".localhost"].iter().any(|end| domain.ends_with(end));
+    // All users of a service such as sslip.io share one quota at the authority, which is often used up.
+    let is_own = is_own_domain(domain);
     let is_open = text(values, "edge.certificates.issuer") == "auto"
         && text(values, "edge.certificates.certManager.name").is_empty();
     let is_acme = is_own && is_open && is_on(values, "edge.certificates.acme.acceptTerms");
@@ -61,7 +59,7 @@ fn spell(address: IpAddr) -> String {
         IpAddr::V4(ip) => ip.octets().map(|part| part.to_string()).join("-"),
         IpAddr::V6(ip) => ip.segments().map(|part| format!("{part:x}")).join("-"),
     };
-    parts + SPELLED
+    parts + SSLIP_SUFFIX
 }
 
 /// Of the nodes that the edge may run on: the one with the given address, else the oldest that takes any pod.

@@ -32,7 +32,9 @@ pub(super) fn used(values: &Values) -> Vec<(String, &'static str)> {
     if !text(values, "apps.builder").is_empty() {
         sources.push(("apps.builderRunImage", "the base of apps that buildpacks build"));
     }
-    if is_on(values, "backup.enabled") && !text(values, "backup.url").is_empty() {
+    // `cluster setup` gives every single server a location, and a bundle is created before that run.
+    let has_location = !text(values, "backup.url").is_empty() || is_on(values, "edge.hostPorts");
+    if is_on(values, "backup.enabled") && has_location {
         sources.extend([
             ("backup.resticImage", "backups and shells of volumes"),
             ("backup.rcloneImage", "backups of volumes, and rehearsals with a bucket"),

@@ -48,7 +48,7 @@ use serde_json::{Map, Value};
 
 static FOLDERS: [Folder; 13] = [
     some_of!("../../..", "certs", ["apps-nodes.yaml", "apps-registry.yaml"]),
-    some_of!("../../..", "profiles", ["apps.yaml", "local.yaml", "server.yaml"]),
+    some_of!("../../..", "profiles", ["apps.yaml", "local.yaml", "server.yaml", "small-server.yaml"]),
     ("manifests/apps", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps")),
     ("manifests/apps-crd", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-crd")),
     ("manifests/apps-drains", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-drains")),

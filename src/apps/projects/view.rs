@@ -1,4 +1,5 @@
 //! What the pages of projects show. Pure.
 
+pub(crate) mod guide;
 pub(crate) mod overview;
 pub(crate) mod situation;

@@ -12,7 +12,8 @@ use bko_api_core::people::{
 };
 use bko_api_core::tokens::{IssuedToken, NewToken, Token, TokenCounts};
 use bko_api_core::two_factor::{
-    RecoveryCodes, TwoFactor, TwoFactorConfirmation, TwoFactorPolicy, TwoFactorProof, TwoFactorSetup, TwoFactorStart,
+    Reauthentication, RecoveryCodes, RecoveryFile, TwoFactor, TwoFactorConfirmation, TwoFactorPolicy, TwoFactorProof,
+    TwoFactorSetup, TwoFactorStart,
 };
 use serde_json::Value;
 
@@ -79,6 +80,10 @@ pub const RENEW_RECOVERY_CODES: Operation<(), TwoFactorProof, RecoveryCodes> =
     Operation::post("/api/me/two-factor/recovery-codes", "renewRecoveryCodes", SIGNED_IN)
         .summary("Replaces all of the caller's recovery codes.")
         .audited_as("Generate new recovery codes");
+pub const SHOW_RECOVERY_FILE: Operation<(), Reauthentication, RecoveryFile> =
+    Operation::post("/api/cluster/backups/recovery-file", "showRecoveryFile", OWNER)
+        .summary("Shows the recovery file to a session that presents its password and its second factor again.")
+        .audited_as("Download the recovery file");
 pub const SET_TWO_FACTOR_POLICY: Operation<(), TwoFactorPolicy, TwoFactorPolicy> =
     Operation::put("/api/workspace/two-factor", "setTwoFactorPolicy", OWNER)
         .summary("Sets whether people with a password need a second factor.")

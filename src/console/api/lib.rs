@@ -18,12 +18,13 @@ pub mod socket;
 pub use bko_api_core::lifetime::{Incarnation, Inventory};
 pub use bko_api_core::problem::{Problem, Reason};
 pub use bko_api_core::rights::{Caller, Right};
+pub use bko_api_core::two_factor::RecoveryFile;
 pub use call::{Call, LONGEST_BODY, refusal};
 pub use endpoint::{Content, Endpoint, Route, Schema};
 pub use log_keeper::{FarmBuild, LogCopy, LogKeeper, LogKeeperSlot};
 pub use need::{Need, authorise, inheriting};
 pub use operation::{Download, Lines, Operation, Upload, WebSocket};
-pub use part::{Folder, Host, Part, Projects, Running, Site, Sites};
+pub use part::{Folder, Host, Part, Projects, Recovery, Running, Site, Sites};
 pub use room::{Place, Room};
 
 /// A value, or why there is none.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use axum::Router;
+use bko_api_core::two_factor::RecoveryFile;
 use bko_runtime::server::Server;
 use futures::future::BoxFuture;
 use include_dir::Dir;
@@ -53,13 +54,22 @@ pub struct Running {
     pub sites: Option<Arc<dyn Sites>>,
     /// The projects that roles are granted in.
     pub projects: Option<Arc<dyn Projects>>,
+    /// The installation's recovery file.
+    pub recovery: Option<Arc<dyn Recovery>>,
 }
 
 impl Running {
     /// One that has nothing but a state.
     pub fn new(state: impl Any + Send + Sync) -> Self {
-        Self { state: Arc::new(state), work: Box::pin(async {}), internal: Router::new(), sites: None, projects: None }
+        let (state, internal) = (Arc::new(state), Router::new());
+        Self { state, work: Box::pin(async {}), internal, sites: None, projects: None, recovery: None }
     }
+}
+
+/// Where the recovery file comes from. The console serves it itself, since only it can check a password.
+pub trait Recovery: Send + Sync {
+    /// The file as it is now, with the private key that opens all backups.
+    fn file(&self) -> BoxFuture<'_, Outcome<RecoveryFile>>;
 }
 
 /// What tells a project from the earlier ones of its name.

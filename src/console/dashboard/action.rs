@@ -22,6 +22,8 @@ use crate::visit::{Values, Visit, own_fault};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 const YEAR: u32 = 365 * 86_400;
+/// The start of the name of a cookie that marks a suggestion as dismissed. The suggestion's key follows.
+pub(crate) const DISMISSED_COOKIE: &str = "dismissed-";
 
 pub(crate) type Form = BTreeMap<String, String>;
 
@@ -112,9 +114,21 @@ async fn act(visit: &Visit, action: &Action, form: &Form, values: &mut Values) -
 
 /// Keeps the theme in a cookie, and leads back.
 pub(crate) fn choose_theme(visit: &Visit, form: &Form) -> Response {
-    let field = |name| form.get(name).map_or("", String::as_str);
-    let theme = ["light", "dark"].into_iter().find(|theme| *theme == field("theme")).unwrap_or("auto");
-    let back = Some(field("back")).filter(|back| back.bytes().all(|byte| byte.is_ascii_graphic()));
-    let cookie = format!("theme={theme}; Path=/; Max-Age={YEAR}; SameSite=Lax; HttpOnly");
+    let chosen = form.get("theme").map(String::as_str);
+    let theme = ["light", "dark"].into_iter().find(|theme| Some(*theme) == chosen).unwrap_or("auto");
+    set_cookie(visit, form, &format!("theme={theme}"))
+}
+
+/// Keeps in a cookie that the visitor has dismissed a suggestion, and leads back.
+pub(crate) fn dismiss(visit: &Visit, form: &Form) -> Outcome<Response> {
+    let key = form.get("key").filter(|key| bko_base::dns::is_label(key));
+    let invalid = || Problem::new(Reason::Invalid, "key: expected up to 63 lower-case letters, digits and hyphens");
+    Ok(set_cookie(visit, form, &format!("{DISMISSED_COOKIE}{}=1", key.ok_or_else(invalid)?)))
+}
+
+/// Sets the cookie `NAME=VALUE` for a year, and leads to the page in the field `back`.
+fn set_cookie(visit: &Visit, form: &Form, cookie: &str) -> Response {
+    let back = form.get("back").map(String::as_str).filter(|back| back.bytes().all(|byte| byte.is_ascii_graphic()));
+    let cookie = format!("{cookie}; Path=/; Max-Age={YEAR}; SameSite=Lax; HttpOnly");
     ([(header::SET_COOKIE, cookie)], redirect(&visit.address.to(back.unwrap_or("/"), &Query::new()))).into_response()
 }

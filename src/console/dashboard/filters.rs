@@ -30,6 +30,7 @@ pub(crate) fn add_to(templates: &mut Environment<'_>) {
     templates.add_filter("ago", ago);
     templates.add_filter("whole", whole);
     templates.add_filter("prefixed", prefixed);
+    templates.add_filter("data_url", data_url);
     templates.add_filter("listing", listing::listing);
 }
 
@@ -51,6 +52,12 @@ fn sentence(words: &str) -> String {
     let is_word = first.chars().all(|letter| letter.is_alphabetic() || letter == '\'');
     sentence.get_mut(..usize::from(is_word)).into_iter().for_each(str::make_ascii_uppercase);
     sentence + if words.is_empty() { "" } else { "." }
+}
+
+/// The address of a link that saves this text as a file.
+fn data_url(text: &str) -> String {
+    let encoded = String::from_iter(url::form_urlencoded::byte_serialize(text.as_bytes()));
+    format!("data:text/plain;charset=utf-8,{}", encoded.replace('+', "%20"))
 }
 
 fn figure(value: &Value, print: fn(u64) -> String) -> String {
@@ -125,6 +132,11 @@ mod tests {
         let mut templates = Environment::new();
         add_to(&mut templates);
         templates.render_named_str("a.html", template, minijinja::context! {})
+    }
+
+    #[test]
+    fn a_data_url_keeps_every_character_of_its_file() {
+        assert_eq!(data_url("# a+b\n"), "data:text/plain;charset=utf-8,%23%20a%2Bb%0A");
     }
 
     #[test]

@@ -129,6 +129,7 @@ async fn page(visit: &Arc<Visit>, body: Body, values: &mut Values) -> Outcome<Re
     let form = if visit.head.method == Method::POST { Some(action::form(visit, body).await?) } else { None };
     match (visit.address.path.as_str(), &form) {
         ("/theme", Some(form)) => return Ok(action::choose_theme(visit, form)),
+        ("/dismiss", Some(form)) => return action::dismiss(visit, form),
         (path, None) if visit.visitor.caller.must_set_up_two_factor && !path.starts_with(TWO_FACTOR_SETUP) => {
             return Ok(redirect(&visit.address.to(TWO_FACTOR_SETUP, &Query::new())));
         }

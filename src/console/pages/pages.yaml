@@ -34,3 +34,25 @@
     it: getClusterBackups
     safety: {operation: listData, optional: true}
   live: {every: 10s}
+
+- path: /backups/location
+  template: backup-location.html
+  reads:
+    it: getClusterBackups
+    installation: {operation: getInstallation, optional: true}
+  action:
+    call:
+      operation: testBackupLocation
+      body:
+        url: form.url
+        endpoint: form.endpoint or none
+        region: form.region or none
+        accessKeyId: form.key
+        secretAccessKey: form.secret
+
+- path: /backups/recovery-file
+  template: recovery-file.html
+  reads:
+    state: {operation: getTwoFactor, optional: true}
+  action:
+    call: {operation: showRecoveryFile, body: {password: form.password, code: form.code or none}}

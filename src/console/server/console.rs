@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use bko_api::{Caller, Projects, Sites};
+use bko_api::{Caller, Projects, Recovery, Sites};
 use bko_api_store::Store;
 use bko_base::clock::Clock;
 
@@ -23,6 +23,7 @@ pub(crate) struct Console {
     pub(crate) has_database: bool,
     pub(crate) sites: Option<Arc<dyn Sites>>,
     pub(crate) projects: Option<Arc<dyn Projects>>,
+    pub(crate) recovery: Option<Arc<dyn Recovery>>,
     pub(crate) callers: Callers,
     /// Every endpoint is audited by the dispatcher. A page adds its own events.
     pub(crate) trail: Trail,

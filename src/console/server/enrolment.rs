@@ -12,7 +12,7 @@ const ALLOWED: [&str; 7] =
 /// Removes the roles of such a session, so that code which only looks at roles refuses it too.
 pub(crate) fn restrict(caller: Caller, passwords_enabled: bool) -> Caller {
     if !passwords_enabled {
-        Caller { must_set_up_two_factor: false, has_assigned_password: false, ..caller }
+        Caller { must_set_up_two_factor: false, has_assigned_password: false, has_two_factor: None, ..caller }
     } else if caller.must_set_up_two_factor {
         Caller { grants: Vec::new(), teams: Vec::new(), ..caller }
     } else {

@@ -94,11 +94,13 @@ pub(crate) fn add_names(event: &mut AuditEvent, answer: &[u8]) {
     let answer: Value = bko_base::json::from_slice(answer).unwrap_or_default();
     let details = access_details(&event.action, &answer);
     add_fields(event, details.iter().map(|(name, value)| (*name, value)));
-    let text = |name: &str| answer[name].as_str().filter(|text| !text.is_empty());
+    // A Kubernetes object has its name in `metadata`.
+    let text = |name: &str| answer[name].as_str().or(answer["metadata"][name].as_str()).filter(|text| !text.is_empty());
     let keeps_role = KEEP_THE_ROLE.contains(&event.action.as_str());
     let names = NAMES.into_iter().filter(|name| !keeps_role || *name != "role");
     event.object.extend(names.filter_map(|name| Some(format!(" {name}={}", text(name)?))));
-    if answer["deleteData"] == true {
+    // The answer for a volume has only `deletesData`.
+    if answer["deleteData"] == true || answer["deletesData"] == true {
         event.object.push_str(" deleteData=true");
     }
     if let Some(count) = answer["revokedTokens"].as_u64().filter(|count| *count > 0) {
@@ -202,6 +204,19 @@ mod tests {
         assert_eq!(refusal(Need::Project(Right::Change), "shop"), "");
         assert!(refusal(Need::Project(Right::Change), "blog").ends_with("role developer in the project \"blog\""));
         assert!(refusal(Need::Platform(Right::View), "shop").ends_with("role platform-viewer on the platform"));
+    }
+
+    #[test]
+    fn the_entry_for_a_volume_has_its_name_and_whether_its_data_was_deleted() {
+        for (answer, want) in [
+            (r#"{"metadata": {"name": "files"}}"#, " name=files"),
+            (r#"{"claimKept": false, "deletesData": true}"#, " deleteData=true"),
+            (r#"{"claimKept": true, "deletesData": false}"#, ""),
+        ] {
+            let mut event = AuditEvent::default();
+            add_names(&mut event, answer.as_bytes());
+            assert_eq!(event.object, want);
+        }
     }
 
     #[test]

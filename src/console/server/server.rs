@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use axum::Router;
-use bko_api::{Host, Part, Projects, Sites};
+use bko_api::{Host, Part, Projects, Recovery, Sites};
 use bko_api_store::Store;
 use bko_runtime::http::{self, Bounds, Timeouts};
 use bko_runtime::requests::Requests;
@@ -71,6 +71,7 @@ struct Parts {
     internal: Router,
     sites: Option<Arc<dyn Sites>>,
     projects: Option<Arc<dyn Projects>>,
+    recovery: Option<Arc<dyn Recovery>>,
 }
 
 impl Parts {
@@ -87,6 +88,7 @@ impl Parts {
             all.internal = all.internal.merge(running.internal);
             all.sites = all.sites.or(running.sites);
             all.projects = all.projects.or(running.projects);
+            all.recovery = all.recovery.or(running.recovery);
         }
         Ok(all)
     }
@@ -100,7 +102,8 @@ pub(crate) fn start(
 ) -> anyhow::Result<Started> {
     let Config { settings, key, database_url_file } = config;
     server.readiness.set(admin_token::READINESS, false);
-    let Parts { mut states, work, internal, sites, projects } = Parts::start(server, &settings, parts, registry)?;
+    let Parts { mut states, work, internal, sites, projects, recovery } =
+        Parts::start(server, &settings, parts, registry)?;
     let (metrics, clock, has_database) =
         (Metrics::register(registry), server.clock.clone(), database_url_file.is_some());
     let store = Store::new(database_url_file, &key)?;
@@ -117,6 +120,7 @@ pub(crate) fn start(
         has_database,
         sites,
         projects,
+        recovery,
     });
     states.insert(endpoints::OWN, console.clone());
     let served = |(family, endpoint)| Arc::new(Served { family, endpoint, state: states.get(family).cloned() });

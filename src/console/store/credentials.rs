@@ -11,6 +11,7 @@ use crate::{Outcome, Store};
 const CALLER: &str = r#"
   SELECT credential, p.id, email, name, ceiling, token, "recordsUse",
     credential = 'session' AND password_is_assigned AS "hasAssignedPassword",
+    CASE WHEN credential = 'session' AND password_hash IS NOT NULL THEN totp_key IS NOT NULL END AS "hasTwoFactor",
     credential = 'session' AND password_hash IS NOT NULL AND totp_key IS NULL
       AND (SELECT requires_two_factor FROM workspace) AS "mustSetUpTwoFactor",
     ARRAY(SELECT t.name FROM belonging b JOIN teams t ON t.id = b.team WHERE b.person = p.id ORDER BY 1) AS teams,

@@ -174,6 +174,12 @@ impl Store {
         db.commit(Some(codes)).await
     }
 
+    /// Uses up a second factor, and changes nothing else. `None` means that it is wrong or used.
+    pub async fn use_second_factor(&self, login: &Login, factor: &SecondFactor) -> Outcome<Option<()>> {
+        let Some(db) = self.begin_with(login, factor).await? else { return Ok(None) };
+        db.commit(Some(())).await
+    }
+
     /// Deletes the key and the recovery codes. `None` means that the second factor is wrong or used.
     pub async fn disable_two_factor(&self, login: &Login, factor: &SecondFactor) -> Outcome<Option<TwoFactor>> {
         let Some(db) = self.begin_with(login, factor).await? else { return Ok(None) };

@@ -1,4 +1,5 @@
-//! Ends a step before it fills a shared disk or reaches the memory limit, and says why in the step's own log.
+//! Ends a step before it fills a shared disk, reaches the memory limit or takes the node's last memory, and says why in
+//! the step's own log.
 //!
 //! It runs in the daemon's container, where a hook leaves it: BuildKit has no call that ends a build, and
 //! the companion sees no step. At the limit itself, cgroup v2 would end the daemon too, and tell the client nothing.
@@ -19,7 +20,7 @@ use bko_base::quantity::size;
 use bko_base::stopped_step::OUT_OF_MEMORY;
 use clap::Args;
 
-use super::memory::Files;
+use super::memory::{Files, available_on_node};
 use super::prune::Volume;
 use super::{shared_disk, upkeep};
 use leftovers::Leftovers;
@@ -33,6 +34,10 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 const SETTLE: Duration = Duration::from_millis(500);
 /// The share of the limit at which a step is ended, in percent. The kernel and the page cache need the rest.
 const MEMORY_PERCENT: u64 = 90;
+/// With less available memory, a node drops the code of running programs from its cache, and soon kills one of them.
+const NODE_RESERVE_BYTES: u64 = 100 << 20;
+/// A build that uses less may go on while the node is short of memory, so that a small fix can be built.
+const SMALL_BUILD_BYTES: u64 = 128 << 20;
 /// The share of a short disk that steps may still fill, in percent, so that a small mend can be built.
 const GRACE_PERCENT: u64 = 1;
 
@@ -86,7 +91,10 @@ pub fn run(args: &GuardArgs) {
     let (mut leftovers, mut since_sweep) = (Leftovers::of(daemon), Duration::ZERO);
     while Path::new(&process).exists() {
         let mut pause = if has_limits { TICK } else { SWEEP_INTERVAL };
-        if let Some(why) = files.unreclaimable().and_then(|used| out_of_memory(used, limits.memory_limit)) {
+        if let Some(used) = files.unreclaimable().filter(|_| limits.memory_limit > 0)
+            && let Some(why) =
+                out_of_memory(used, limits.memory_limit).or_else(|| starves_node(used, available_on_node()?))
+        {
             steps::of(daemon).iter().max_by_key(|step| step.pages()).into_iter().for_each(|step| step.end(&why));
             pause = SETTLE;
         }
@@ -110,6 +118,18 @@ fn out_of_memory(used: u64, limit: u64) -> Option<String> {
             "{OUT_OF_MEMORY}: the build is at its limit of {}; an administrator can raise the limit with \
                  `bko-install cluster init --set daemon.limits.memory=SIZE`",
             size(limit)
+        )
+    })
+}
+
+/// Why a step is to be ended below the limit. Apps may use more than they reserve, so the limit alone protects no node.
+fn starves_node(used: u64, available: u64) -> Option<String> {
+    (used > SMALL_BUILD_BYTES && available < NODE_RESERVE_BYTES).then(|| {
+        format!(
+            "{OUT_OF_MEMORY}: the build uses {}, and the server has only {} left for its other workloads; \
+             stop or resize some of them, or add memory",
+            size(used),
+            size(available)
         )
     })
 }
@@ -149,6 +169,13 @@ mod tests {
         assert_eq!((out_of_memory(1380 << 20, 1536 << 20), out_of_memory(u64::MAX, 0)), (None, None));
         let why = out_of_memory(1390 << 20, 1536 << 20).unwrap();
         assert!(why.contains("limit of 1.5 GiB") && why.contains("--set daemon.limits.memory="), "{why}");
+    }
+
+    #[test]
+    fn a_large_build_is_ended_when_the_node_has_little_memory_left() {
+        assert_eq!((starves_node(600 << 20, 100 << 20), starves_node(128 << 20, 10 << 20)), (None, None));
+        let why = starves_node(400 << 20, 90 << 20).unwrap();
+        assert!(why.starts_with(OUT_OF_MEMORY) && why.contains("add memory"), "{why}");
     }
 
     #[test]

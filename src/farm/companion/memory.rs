@@ -99,6 +99,12 @@ impl Files {
     }
 }
 
+/// Bytes that the node can still give to programs. A container sees the node's own `/proc/meminfo`.
+pub(super) fn available_on_node() -> Option<u64> {
+    let table = text(File::open("/proc/meminfo").ok().as_ref());
+    field(&table, "MemAvailable:").map(|kibibytes| kibibytes.saturating_mul(1024))
+}
+
 fn anonymous(statistics: &str) -> Option<u64> {
     field(statistics, "anon").or_else(|| field(statistics, "total_rss"))
 }

@@ -42,6 +42,7 @@ pub const FAMILY: Family = Family {
     brings: data_path::brings,
     images: daemon::images,
     derivations: &[storage::KEEP_FREE, addresses::NODE_NETWORKS],
+    derive_secrets: |_| {},
     kubernetes: None,
     work: Some(Work { plural: "builds", is_running: has_builds }),
     how_work_ends: "wait until the builds have finished",

@@ -4,6 +4,7 @@
 mod changes;
 pub mod expiry;
 mod fingerprint;
+mod trim;
 mod watch;
 mod write;
 mod written;
@@ -39,7 +40,7 @@ pub struct BackupArgs {
     /// A file that ends with .age, or a location such as s3://BUCKET/PREFIX or FOLDER/ [default: the installation's backup location]
     #[arg(long, value_name = "FILE|LOCATION")]
     to: Option<String>,
-    /// The age public key to encrypt to; may be repeated [default: the keys in backup.recipients]
+    /// The age public key to encrypt to; may be repeated [default: the keys in backup.recipients, else the installation's own]
     // A parser of clap would quote a private key that was given by mistake.
     #[arg(long, value_name = "KEY")]
     recipient: Vec<String>,
@@ -68,6 +69,25 @@ pub struct BackupArgs {
     /// Kill the process at this point of its work
     #[arg(long, hide = true, value_name = "N")]
     stop_at: Option<usize>,
+}
+
+impl BackupArgs {
+    /// The arguments of a plain `cluster backup`, for a verb that has one as a step.
+    pub(crate) fn for_own_place(installation: InstallationArgs, output: OutputArgs) -> Self {
+        Self {
+            to: None,
+            recipient: Vec::new(),
+            keep: None,
+            state_dir: None,
+            installation,
+            s3: S3Flags::default(),
+            output,
+            nightly: false,
+            watch: false,
+            once: false,
+            stop_at: None,
+        }
+    }
 }
 
 /// One run.
@@ -150,7 +170,7 @@ impl Backup<'_> {
             .hint("run `bko-install cluster restore` again, or abandon the restore with --abandon"));
         }
         let installation = self.render(client, found)?;
-        let recipients = self.recipients_of(&installation)?;
+        let recipients = self.recipients_of(&installation).await?;
         let Some(to) = &self.args.to else { return self.in_own_place(&installation, found, recipients).await };
         let target = self.target(to, &found.id, recipients)?;
         let own = installation.text("backup.url");
@@ -179,6 +199,10 @@ impl Backup<'_> {
         let last = installation.values.get("backup.keep").and_then(Value::as_u64).unwrap_or(u64::MAX);
         let keep = self.args.keep.unwrap_or(Keep { last: usize::try_from(last)?, ..Keep::NEWEST });
         ownership::require(&installation.client, &found.id, &place).await?;
+        if let Err(error) = trim::before_archive(&shelf::of(&place, &found.id)?).await {
+            let cause = bko_base::error::one_line(&error);
+            report::message(self.global, &format!("warning: cannot make space for the archive: {cause}"));
+        }
 
         // An archive without a fingerprint only costs one more save.
         let state = fingerprint::read(installation, found, self.contributors, &recipients).await.ok();
@@ -268,15 +292,14 @@ impl Backup<'_> {
         self.write_elsewhere(&target, planned).await
     }
 
-    fn recipients_of(&self, installation: &Installation) -> Result<Vec<Recipient>, Failure> {
-        let configured = installation.values.get("backup.recipients").and_then(Value::as_array);
-        self.recipients(configured.into_iter().flatten().filter_map(Value::as_str).collect())
+    async fn recipients_of(&self, installation: &Installation) -> Result<Vec<Recipient>, Failure> {
+        self.recipients(if self.args.recipient.is_empty() { installation.recipients().await? } else { Vec::new() })
     }
 
-    fn recipients(&self, configured: Vec<&str>) -> Result<Vec<Recipient>, Failure> {
-        let given = &self.args.recipient;
-        let text = if given.is_empty() { configured.join("\n") } else { given.join("\n") };
-        let recipients = Recipient::parse_list(&text).map_err(|error| Failure::new(Code::Usage, error))?;
+    /// The keys of `--recipient`, after the `configured` ones.
+    fn recipients(&self, configured: Vec<Recipient>) -> Result<Vec<Recipient>, Failure> {
+        let given = Recipient::parse_list(&self.args.recipient.join("\n"));
+        let recipients = [configured, given.map_err(|error| Failure::new(Code::Usage, error))?].concat();
         if recipients.is_empty() {
             return Err(usage("there is no key to encrypt the archive to").hint(
                 "create a key with `age-keygen -o key.txt`, and pass the public key that it prints as --recipient",

@@ -7,11 +7,18 @@ use bko_engine::cli::{Examples as _, Global, block_on, report};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::contract::Contributor;
-use crate::{api, backup, backups, key, restore};
+use crate::{api, backup, backups, key, location, recovery, restore, setup};
 
 #[expect(missing_docs, reason = "a comment here would become the help of `cluster`")]
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
+    /// Turn this bare server into the platform, with k3s and backups; safe to run again, even after a crash
+    #[command(examples = [
+        "cluster setup  # Ask for the domain and the backup location",
+        "cluster setup --domain apps.example.com --local-backups --yes  # Ask nothing",
+        "cluster setup --restore bko-recovery.txt  # Bring a lost server back",
+    ])]
+    Setup(Box<setup::SetupArgs>),
     /// Write an encrypted archive of the installation, and verify it
     #[command(examples = [
         "cluster backup  # Back up to the installation's own backup location",
@@ -22,6 +29,18 @@ pub enum Verb {
     Backups(Box<backups::BackupsArgs>),
     /// Store the access key for the backup bucket, from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
     BackupKey(Box<key::KeyArgs>),
+    /// Test a bucket or a mounted folder, move the backups there, and wait until they are verified; safe to run again
+    #[command(examples = [
+        "cluster backup-location s3://acme-backups/prod --s3-endpoint https://s3.example.com  # Move to a bucket",
+        "cluster backup-location /mnt/nas/bko --dry-run  # Only test a mounted folder",
+    ])]
+    BackupLocation(Box<location::command::LocationArgs>),
+    /// Write the file with the backups' key and location, which restores a lost server
+    #[command(examples = [
+        "cluster recovery-file  # Write bko-recovery.txt into this folder",
+        "cluster recovery-file --to -  # Print it, for a password manager",
+    ])]
+    RecoveryFile(Box<recovery::RecoveryFileArgs>),
     /// Restore an installation or some projects from an archive; safe to run again, even after a crash
     Restore(Box<restore::RestoreArgs>),
 }
@@ -30,9 +49,14 @@ impl Verb {
     /// Runs it for these families.
     pub fn run(self, contributors: &'static [Contributor], global: &Global) -> ExitCode {
         let (output, result) = match self {
+            Self::Setup(args) => (args.output(), until_signal(setup::run(&args, contributors, global))),
             Self::Backup(args) => (args.output.output, until_signal(backup::run(&args, contributors, global))),
             Self::Backups(args) => (args.output.output, until_signal(backups::run(&args, global))),
             Self::BackupKey(args) => (args.output.output, until_signal(key::run(&args, global))),
+            Self::BackupLocation(args) => {
+                (args.output(), until_signal(location::command::run(&args, contributors, global)))
+            }
+            Self::RecoveryFile(args) => (args.output.output, until_signal(recovery::run(&args, global))),
             Self::Restore(args) => (args.output(), until_signal(restore::run(&args, contributors, global))),
         };
         report::failed::<()>(output, &result);

@@ -40,6 +40,11 @@ pub struct Contributor {
     pub save_changes: Option<for<'a> fn(&'a Installation) -> Saving<'a>>,
     /// Its objects, in a stable order and reduced to the fields whose change is worth a save. It is asked every minute.
     pub observe: for<'a> fn(&'a Installation) -> LocalBoxFuture<'a, Result<Vec<Saved>>>,
+    /// Its data that a controller backs up, and that has no verified backup in the installation's location yet.
+    pub unverified: for<'a> fn(&'a Installation) -> LocalBoxFuture<'a, Result<Vec<Unverified>>>,
+    /// Deletes the oldest backups of its data from a location that is short of space, at most one of each series and
+    /// never its newest verified one. Returns how many.
+    pub trim: for<'a> fn(&'a Place) -> LocalBoxFuture<'a, Result<usize>>,
     /// The API path of the object without which a project counts as lost.
     pub project_path: fn(&str) -> Option<String>,
     /// The Leases of its controllers, which a restore holds until the steps of [`Stage::Stored`] are done.
@@ -73,6 +78,8 @@ impl Contributor {
             save: |_| Box::pin(async { Ok(Contribution::default()) }),
             save_changes: None,
             observe: |_| Box::pin(async { Ok(Vec::new()) }),
+            unverified: |_| Box::pin(async { Ok(Vec::new()) }),
+            trim: |_| Box::pin(async { Ok(0) }),
             project_path: |_| None,
             leases: |_| Vec::new(),
             held_path: |_| None,
@@ -85,6 +92,17 @@ impl Contributor {
             state_dir: None,
         }
     }
+}
+
+/// A piece of data for which a move to another location waits.
+#[derive(Clone, Debug, Default)]
+pub struct Unverified {
+    /// Such as `Postgres shop/db`.
+    pub name: String,
+    /// Why it has no verified backup.
+    pub reason: String,
+    /// Whether its backup is under way or still to come, and has not failed.
+    pub is_pending: bool,
 }
 
 /// Backups of a family that runs on one host, without a cluster. They hold data and no objects.

@@ -4,8 +4,10 @@ use bko_backup::Recipient;
 use bko_base::error::one_line;
 use bko_base::value::Format;
 use bko_core::bundle::embedded::Folder;
-use bko_core::family::Family;
+use bko_core::family::{Family, KeptKey};
 use include_dir::include_dir;
+
+use crate::own_key;
 
 static FOLDERS: [Folder; 3] = [
     ("manifests/backup", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/backup")),
@@ -24,6 +26,13 @@ pub const FAMILY: Family = Family {
         Format::text("backup-schedule", "a cron line of five fields such as 0 3 * * *", |text| Ok(is_schedule(text))),
         Format::text("age-recipient", "a public key of age", recipient),
     ],
+    derive_secrets: own_key::derive_recipient,
+    kept_keys: &[KeptKey {
+        namespace: "",
+        name: own_key::SECRET,
+        why: "it decrypts the backups, and the next installation reuses it",
+    }],
+    warnings: |rendered| Vec::from_iter(own_key::is_used(rendered).then(|| own_key::REMINDER.to_owned())),
     ..Family::new("backup", "", &FOLDERS)
 };
 
@@ -32,7 +41,7 @@ fn recipient(text: &str) -> Result<bool, String> {
     text.parse::<Recipient>().map(|_| true).map_err(|error| one_line(&error))
 }
 
-fn is_place(text: &str) -> bool {
+pub(crate) fn is_place(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._/".contains(c);
     if let Some(rest) = text.strip_prefix("s3://") {
         return rest.find('/').unwrap_or(rest.len()) >= 3 && rest.chars().all(is_plain);

@@ -7,7 +7,7 @@ use bko_engine::cli::exit::Failure;
 use bko_engine::cli::linux;
 
 /// Which installation.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct InstallationArgs {
     /// Namespace of the installation's record [default: detected automatically]
     #[arg(long, value_name = "NAME", value_parser = bko_base::names::dns_label)]

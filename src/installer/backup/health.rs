@@ -1,14 +1,17 @@
-//! What `cluster check` says of backups.
+//! What `cluster check` and `cluster init` say of backups.
 
 use bko_core::manifest::Rendered;
 use bko_core::preflight::{Check, Finding};
-use bko_engine::cli::platform::Health;
+use bko_core::profile::Values;
+use bko_engine::cli::platform::{Health, NextSteps};
 use bko_engine::cluster::Cluster;
+use futures::future::LocalBoxFuture;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::note::JOURNAL;
 use crate::outcome::{Attempt, Status, status_and_warning};
+use crate::own_key;
 
 const BACKUP: Check = Check::new(410, "backup");
 
@@ -28,6 +31,16 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
         };
         let seen = seen.await;
         let is_drill = matches!(crate::ownership::published(&client).await, Ok(Some(writer)) if writer.drill);
+        let lacks_file = match &seen {
+            Ok((status, None)) if !is_drill => own_key::lacks_recovery_file(&client, rendered, &status.url).await,
+            _ => false,
+        };
+        let of_key = lacks_file.then(|| {
+            BACKUP.warn(
+                "no recovery file is recorded for the present key and location; a download in the dashboard is not recorded",
+                "no backup can be restored without that file: `bko-install cluster recovery-file` writes and records it",
+            )
+        });
         let verdict = match seen {
             Ok((_, None)) if is_drill => BACKUP.warn(
                 "this installation is a restore drill, which only reads the backup location",
@@ -40,7 +53,21 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
             Ok((status, None)) => judge(&status, Timestamp::now()),
             Err(error) => BACKUP.warn(format!("backups were not checked: {error:#}"), "run the check again"),
         };
-        Ok([verdict].into_iter().chain(of_location).collect())
+        Ok([verdict].into_iter().chain(of_location).chain(of_key).collect())
+    })
+}
+
+/// What `cluster init` says at its end while nobody has the key of the backups.
+pub fn next_steps<'a>(
+    cluster: &'a Cluster,
+    rendered: &'a Rendered,
+    values: &'a Values,
+) -> LocalBoxFuture<'a, NextSteps> {
+    Box::pin(async move {
+        let location = values.get("backup.url").and_then(Value::as_str).unwrap_or_default();
+        let lacks_file = own_key::lacks_recovery_file(&cluster.client(), rendered, location).await;
+        let lines = Vec::from_iter(lacks_file.then(|| ("key", own_key::REMINDER.to_owned())));
+        NextSteps { lines, ..NextSteps::default() }
     })
 }
 

@@ -29,7 +29,7 @@ use crate::api;
 use crate::note::WRITER;
 
 /// Where the nightly Job has the folder that `backup.url` names.
-const MOUNT: &str = "/run/bko/location";
+pub(crate) const MOUNT: &str = "/run/bko/location";
 
 /// What is installed, or will be.
 pub struct Installation {

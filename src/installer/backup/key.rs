@@ -7,6 +7,7 @@ use bko_engine::cli::{Global, Output, OutputArgs, connect, report};
 use bko_workload::parts;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use kube::Client;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ use crate::installation::Installation;
 
 const NAMESPACE: &str = "/api/v1/namespaces/bko-backup";
 /// The Secret's name while `backup.secret` has none.
-const SECRET: &str = "s3";
+pub(crate) const SECRET: &str = "s3";
 
 /// Store the bucket's key.
 #[derive(Debug, clap::Args)]
@@ -39,6 +40,13 @@ pub(crate) fn exported() -> Option<Credentials> {
     Credentials::from_env().filter(|key| !key.key().trim().is_empty() && !key.secret().trim().is_empty())
 }
 
+/// The same, for a command that cannot do without it.
+pub(crate) fn required() -> Result<Credentials, Failure> {
+    exported().ok_or_else(|| {
+        usage("no access key is set for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+    })
+}
+
 /// The Secret that holds a key.
 pub(crate) fn secret(name: &str, key: &Credentials) -> Value {
     let fields = [
@@ -52,20 +60,21 @@ pub(crate) fn secret(name: &str, key: &Credentials) -> Value {
     json::to_value(&Secret { metadata, data: Some(data.into()), ..Secret::default() })
 }
 
+/// Writes that Secret, and its namespace if nothing is installed yet.
+pub(crate) async fn store(client: &Client, name: &str, key: &Credentials) -> anyhow::Result<()> {
+    if api::get(client, NAMESPACE).await?.is_none() {
+        api::apply(client, NAMESPACE, api::MANAGER, &api::bare_namespace("bko-backup")).await?;
+    }
+    api::apply(client, &format!("{NAMESPACE}/secrets/{name}"), api::MANAGER, &secret(name, key)).await
+}
+
 pub(crate) async fn run(args: &KeyArgs, global: &Global) -> Result<(), Failure> {
-    let key = exported().ok_or_else(|| {
-        usage("no access key is set for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-    })?;
+    let key = required()?;
     let client = connect::connect(global).await?;
     let installed = Installation::installed(&client, global, &args.installation).await?;
     let named = installed.as_ref().map(|(it, _)| it.text("backup.secret")).filter(|name| !name.is_empty());
     let name = named.unwrap_or(SECRET);
-    if api::get(&client, NAMESPACE).await?.is_none() {
-        let namespace = api::bare_namespace("bko-backup");
-        api::apply(&client, NAMESPACE, api::MANAGER, &namespace).await?;
-    }
-    let object = secret(name, &key);
-    api::apply(&client, &format!("{NAMESPACE}/secrets/{name}"), api::MANAGER, &object).await?;
+    store(&client, name, &key).await?;
     if args.output.output == Output::Json {
         return report::print_json(&Stored { namespace: "bko-backup", secret: name });
     }

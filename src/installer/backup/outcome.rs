@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use bko_backup::Warning;
+use bko_backup::local::Coverage;
 use bko_base::clock::Clock;
 use bko_workload::cron;
 use jiff::tz::TimeZone;
@@ -52,6 +53,12 @@ pub struct Changes {
     pub saved_until: Option<Timestamp>,
     /// Why changes are not being saved.
     pub error: Option<String>,
+    /// The space that all backups took then, if their location is the server's own disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local_bytes: Option<u64>,
+    /// The location, if it is a folder on the server's own disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub own_disk_folder: Option<String>,
 }
 
 impl Changes {
@@ -80,6 +87,15 @@ impl Changes {
 }
 
 impl Status {
+    /// Whether the location survives the loss of the server.
+    pub fn coverage(&self) -> Coverage {
+        if self.changes.own_disk_folder.as_ref() == Some(&self.url) {
+            Coverage::OwnDisk
+        } else {
+            Coverage::of(&self.url)
+        }
+    }
+
     /// Why the last archive has failed, or else why changes are not being saved.
     pub fn error(&self) -> Option<&str> {
         self.outcome.last.as_ref().and_then(|last| last.error.as_deref()).or(self.changes.error.as_deref())

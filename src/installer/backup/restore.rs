@@ -35,6 +35,7 @@ use crate::failpoint::Countdown;
 use crate::latest::{Opener, Wanted};
 use crate::layout::Opened;
 use crate::note::JOURNAL;
+use crate::recovery::RecoveryFile;
 use crate::shelf::{OF_CLUSTER, OF_STATE_DIR};
 use crate::{api, installation};
 
@@ -67,8 +68,11 @@ async fn open<'a>(
     wanted: Wanted<'_>,
     global: &Global,
 ) -> Result<(Opened, Plan<'a>), Failure> {
-    let identities = Identity::read(args.identity.as_deref().context("--identity is missing")?)?;
-    let source = args.source.source(global, args.namespace.as_deref(), &args.without_images()).await?;
+    let (identities, source) = match args.recovery_file.as_deref().map(RecoveryFile::read).transpose()? {
+        Some(file) => (vec![file.identity.clone()], args.source.completed_by(&file)?),
+        None => (Identity::read(args.identity.as_deref().context("--identity is missing")?)?, args.source.clone()),
+    };
+    let source = source.source(global, args.namespace.as_deref(), &args.without_images()).await?;
     let (place, name) = source.choose(name, Some(of), wanted, global).await?;
     let opened = Opener { identities: &identities, max_json_values: args.max_json_values }.open(&place, &name).await?;
     let location = place.locate(&name);

@@ -14,6 +14,7 @@ use bko_engine::cli::{Global, connect, report};
 use crate::installation::{self, Installation};
 use crate::latest::Wanted;
 use crate::outcome::Listed;
+use crate::recovery::RecoveryFile;
 
 /// What the record beside an archive says in `about.of`.
 pub(crate) const OF_CLUSTER: &str = "cluster";
@@ -87,7 +88,7 @@ pub(crate) struct SourceArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) archive: Option<String>,
     #[command(flatten)]
-    s3: S3Flags,
+    pub(crate) s3: S3Flags,
 }
 
 /// A place, and the one archive in it that the flags name.
@@ -97,6 +98,15 @@ pub(crate) struct Source {
 }
 
 impl SourceArgs {
+    /// These flags, with the location of a recovery file unless they name another.
+    pub(crate) fn completed_by(&self, recovery: &RecoveryFile) -> Result<Self, Failure> {
+        if self.from.is_none() && self.file.is_none() {
+            recovery.require_folder()?;
+        }
+        let from = self.from.clone().or_else(|| self.file.is_none().then(|| recovery.location.clone()));
+        Ok(Self { from, s3: recovery.s3_flags(&self.s3), ..self.clone() })
+    }
+
     /// The cluster is asked only where no flag names a place.
     pub(crate) async fn source(
         &self,

@@ -5,6 +5,7 @@
 //! and roles touch the world, so they are in the engine's `Extension`.
 
 use bko_base::fault::{Fault, Faults, unless};
+use bko_base::object::Object;
 use bko_base::value::Format;
 use serde_json::Value;
 
@@ -36,6 +37,8 @@ pub struct Family {
     pub images: ControllerImages,
     /// Its values whose default is read from the cluster, in the order in which they are read.
     pub derivations: &'static [Derivation],
+    /// Replaces those of its generated values that follow from others, such as a public key, given all generated Secrets.
+    pub derive_secrets: fn(&mut [Object]),
     /// Reads its rendered configuration as its servers will, so that nothing is installed that cannot start.
     pub validate: fn(&Rendered) -> Result<(), Faults>,
     /// What is allowed but risky in its rendered configuration. `export` prints it, having no cluster to check.
@@ -98,7 +101,7 @@ pub struct Data {
 /// A Secret that stays as long as what it locks. A later installation takes it up.
 #[derive(Clone, Copy, Debug)]
 pub struct KeptKey {
-    /// Its namespace.
+    /// Its namespace; empty if a value chooses that.
     pub namespace: &'static str,
     /// Its name.
     pub name: &'static str,
@@ -138,6 +141,7 @@ impl Family {
             brings: |_| Vec::new(),
             images: |_| Vec::new(),
             derivations: &[],
+            derive_secrets: |_| {},
             validate: |_| Ok(()),
             warnings: |_| Vec::new(),
             requirements: |_| Requirements::default(),

@@ -8,6 +8,7 @@
 //! | | |
 //! |---|---|
 //! | [`plan`] | (desired, live, record) → plan |
+//! | [`first_use`] | workloads that a controller starts |
 //! | [`bundle`] | components, profiles and their declared values |
 //! | [`profile`] | profile and overrides → values |
 //! | [`certificate`] | declarations, renewal, issuing |
@@ -24,6 +25,7 @@ pub mod derive;
 pub mod distribution;
 pub mod entry_point;
 pub mod family;
+pub mod first_use;
 pub mod manifest;
 pub mod plan;
 pub mod preflight;

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::bundle::policy::Policy;
 use crate::certificate::{CertificateSpec, Layout, Mode};
 pub use crate::profile::STORED_PROFILE;
-pub use own::{OWN_LABEL, is_own, is_own_secret, own_components};
+pub use own::{OWN_LABEL, OwnImages, is_own, is_own_secret, own_components};
 pub use render::{certificates, common_labels, render, render_with_copy};
 pub use template::{RenderError, Renderer};
 
@@ -76,6 +76,8 @@ pub struct Rendered {
     pub expected: Vec<GeneratedSecret>,
     /// What each component declares of its objects.
     pub policies: std::collections::BTreeMap<String, Policy>,
+    /// The images of own components, which are not all in containers.
+    pub own_images: OwnImages,
 }
 
 /// The Secrets that are made where they are needed, and are in no manifest. The server and the

@@ -24,10 +24,11 @@ use bko_base::fault::{Fault, Faults, unless};
 use bko_base::object::Runlevel;
 use serde_json::Value;
 
-use crate::bundle::{Bundle, Declared};
+use crate::bundle::{Bundle, Declared, GLOBAL};
 pub use brought::Brings;
 pub use defaults::kept_defaults;
 use levels::Chain;
+pub use own::MIRROR_ALL;
 use own::{Additions, OwnComponent};
 use values::Layers;
 pub use values::{ControllerImages, ResolvedValue, Source, Values};
@@ -172,6 +173,10 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     for component in runlevels.values().flatten().filter_map(|name| bundle.components.get(name)) {
         values.take_defaults(bundle, component, &request.defaults);
     }
+    // A record of a profile file that lacks this entry is of an earlier release.
+    if matches!(request.profile, ProfileSource::File { .. }) {
+        values.defaults.entry(MIRROR_ALL.to_owned()).or_insert(Value::Bool(true));
+    }
     for OwnComponent { declared, .. } in &additions.components {
         runlevels.entry(declared.runlevel).or_default().push(declared.name.clone());
     }
@@ -189,6 +194,14 @@ fn with_own_values<'b>(bundle: &'b Bundle, additions: &Additions, faults: &mut V
         }
         for (name, spec) in component.values(faults) {
             extended.to_mut().values.insert(name, Declared { owner: owner.clone(), spec });
+        }
+    }
+    if !additions.components.is_empty() {
+        match own::mirror_all_spec() {
+            Ok(spec) => {
+                extended.to_mut().values.insert(MIRROR_ALL.to_owned(), Declared { owner: GLOBAL.to_owned(), spec });
+            }
+            Err(problem) => faults.push(Fault::of(MIRROR_ALL, problem)),
         }
     }
     extended

@@ -8,7 +8,7 @@
 //! | [`image`] | the running executable as an OCI image |
 //! | `airgap` | all images of an installation in one file |
 //! | [`cluster`] | observe, apply, wait, record |
-//! | `k3s` | the settings of k3s and its host |
+//! | [`k3s`] | installs k3s, and gives it and its host their settings |
 //! | [`collect`] | reads what the preflight checks judge |
 //! | [`install`] | observe → plan → record → (apply → wait)* → record |
 //! | [`cli`] | the kit for verbs: flags, output, failures, the contract |
@@ -23,5 +23,5 @@ pub mod commands;
 pub mod image;
 pub mod inspect;
 pub mod install;
-mod k3s;
+pub mod k3s;
 mod sha256;

@@ -46,7 +46,6 @@ impl S3Flags {
     }
 
     /// These flags, with the key that the environment holds.
-    #[expect(clippy::disallowed_methods, reason = "reads the file that a flag names")]
     pub fn settings(&self) -> anyhow::Result<S3Settings> {
         let credentials = Credentials::from_env().ok_or_else(|| {
             hinted(
@@ -54,6 +53,12 @@ impl S3Flags {
                 "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; AWS profiles and instance roles are not used",
             )
         })?;
+        self.settings_with(credentials)
+    }
+
+    /// These flags, with this key.
+    #[expect(clippy::disallowed_methods, reason = "reads the file that a flag names")]
+    pub fn settings_with(&self, credentials: Credentials) -> anyhow::Result<S3Settings> {
         let ca_bundle = match self.s3_ca_bundle.as_deref().unwrap_or_default() {
             pem if pem.is_empty() || pem.contains("-----BEGIN") => pem.into(),
             file => bko_runtime::file::read(file)

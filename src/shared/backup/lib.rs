@@ -9,6 +9,7 @@
 //! | [`Upload`], [`Download`] | one backup on its way there, or back |
 //! | [`Record`], [`Backup`] | what a place holds, and whether it counts |
 //! | [`owner`] | which installation may write to a location |
+//! | [`local`] | the location on the server's own disk, and its share of that disk |
 //! | [`Keep`] | which backups may go |
 //! | [`ArchiveWriter`], [`Archive`] | many entries as one `tar.zst.age` |
 
@@ -18,6 +19,7 @@ mod digest;
 mod download;
 mod flags;
 mod keys;
+pub mod local;
 pub mod owner;
 mod place;
 mod record;

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_base::error::{Problem, hinted};
+use bko_base::network::Networks;
 use bko_base::printable;
 use jiff::Timestamp;
 
@@ -24,8 +25,10 @@ pub use endpoint::{Addressing, S3Settings};
 pub use mount::{MARKER, is_unmounted};
 pub use rusty_s3::Credentials;
 
+use self::endpoint::Guard;
 use self::mount::Mount;
 use crate::download::Download;
+use crate::local::{Space, used_bytes};
 use crate::warning::Warning;
 
 /// A folder or a prefix. Clones share their connections.
@@ -80,6 +83,16 @@ impl Place {
 
     /// The prefix `s3://BUCKET/PREFIX`. Nothing is sent yet.
     pub fn s3(url: &str, settings: S3Settings) -> anyhow::Result<Self> {
+        Self::guarded(url, settings, Guard::NoMetadata)
+    }
+
+    /// As [`Self::s3`], for an endpoint that a visitor has typed. It connects only with TLS, without a proxy, and to
+    /// public addresses outside `closed`.
+    pub fn public_s3(url: &str, settings: S3Settings, closed: Networks) -> anyhow::Result<Self> {
+        Self::guarded(url, settings, Guard::PublicOnly(closed))
+    }
+
+    fn guarded(url: &str, settings: S3Settings, guard: Guard) -> anyhow::Result<Self> {
         let rest = url.strip_prefix("s3://").ok_or_else(|| {
             hinted(
                 format!("{:?} is not a valid backup location", printable::line(url, 200)),
@@ -87,7 +100,7 @@ impl Place {
             )
         })?;
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        Self(Kind::Bucket(Arc::new(s3::Bucket::new(bucket, settings)?), String::new())).below(prefix)
+        Self(Kind::Bucket(Arc::new(s3::Bucket::new(bucket, settings, guard)?), String::new())).below(prefix)
     }
 
     /// Repeats a request to a bucket for so long while the server is away or unwell, and not only for eight seconds.
@@ -131,6 +144,19 @@ impl Place {
             Kind::Folder(path, mount) => shown(path, mount.as_deref()).join(name).display().to_string(),
             Kind::Bucket(..) => format!("{self}{name}"),
         }
+    }
+
+    /// The present figures of the server's own disk, if this place is in the [folder](crate::local::FOLDER) on it.
+    pub fn own_disk(&self) -> Option<Space> {
+        let Kind::Folder(_, Some(mount)) = &self.0 else { return None };
+        Space::of(mount.own_disk()?).ok()
+    }
+
+    /// Whether this place is on the server's own disk, and older backups should go before `more` bytes are written.
+    pub fn is_short(&self, more: u64) -> bool {
+        let Kind::Folder(_, Some(mount)) = &self.0 else { return false };
+        let all = || mount.own_disk().map_or(0, used_bytes);
+        self.own_disk().is_some_and(|space| space.is_short(more, all))
     }
 
     /// The objects directly in this place, by name.

@@ -85,6 +85,14 @@ async fn administrators_see_how_backups_stand(cluster: Arc<Cluster>) -> Result<(
     ensure!(console.admin.get("/api/cluster/backups").await?["enabled"] == false);
     ensure!(page().await?.contains("backup.url=s3://BUCKET/PREFIX"), "it does not say how to switch them on");
 
+    // The console's own account can read every state. Only the admin token's second factor is unknown.
+    let guide = console.admin.get("/api/setup-guide").await?;
+    let (names, states) = (column(&guide["steps"], "name"), column(&guide["steps"], "state"));
+    ensure!(names == ["domain", "backup", "notifications", "two-factor", "templates", "app"], "{guide}");
+    let unknown = Vec::from_iter(states.iter().map(|state| *state == "unknown"));
+    ensure!(unknown == [false, false, false, true, false, false], "{guide}");
+    ensure!(states[1] == "open" && guide["serverLoss"].is_string(), "{guide}");
+
     let (good, failed) = ("2026-03-01T03:00:00Z", "2026-03-02T03:00:00Z");
     let place = json!({"version": 1, "url": "s3://backups/one", "schedule": "0 3 * * *", "keep": 14});
     let outcome = json!({

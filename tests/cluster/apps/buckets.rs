@@ -104,6 +104,7 @@ pub(crate) async fn serve_from(platform: &Platform, garage: Option<&Garage>) -> 
         admin: garage.admin(),
         token_file,
         public_host,
+        starts_on_first_use: false,
     });
     Platform::write_config(&Config { garage, ..platform.config.clone() })?;
     platform.restart(&Platform::account()).await

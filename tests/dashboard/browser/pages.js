@@ -188,7 +188,9 @@ await tell({
     const person = olga.page.url();
     await send(`${person}/role`, "Set the role", { role: "platform-viewer" });
     await olga.open(`${person}/project-role`);
-    assert.equal(await olga.page.locator("main [name=role]").inputValue(), "");
+    for (const name of ["project", "role"]) assert.equal(await olga.page.locator(`main [name=${name}]`).inputValue(), "");
+    await olga.submit("Grant the role", { role: "developer" });
+    await olga.sees("Choose a project.", "[role=alert]");
     await send(`${person}/project-role`, "Grant the role", { project: "tour-empty", role: "developer" });
     await visit(person, "<i>Linus</i>", "tour-empty");
     for (const path of [await link("/revoke"), `${person}/edit`, `${person}/remove`]) await visit(path, "What will happen");
@@ -248,6 +250,10 @@ await tell({
     await visit("/cluster/revisions", "applied from an export");
     await visit("/alerts/DrainFailing", "A log drain keeps failing");
     await visit("/backups", "Nothing is backed up");
+    await visit("/backups/location", "The key is not stored");
+    await olga.submit("Test the bucket", { url: "/mnt/nas", key: "id", secret: "secret" });
+    await olga.sees("s3://BUCKET/PREFIX", "[role=alert]");
+    await visit("/backups/recovery-file", "The audit trail records");
   },
 
   async "the farm's pages say that they have no history"() {
@@ -256,6 +262,7 @@ await tell({
 
   async "destroy an app"() {
     await olga.open("/apps/tour-empty/destroy");
+    assert.match(await olga.text(), /All instances stop[,.]/);
     await olga.submit("Destroy", { name: "tour" });
     await olga.sees("nothing was deleted", "[role=alert]");
     await olga.submit("Destroy", { name: "tour-empty" });

@@ -55,12 +55,14 @@ await tell({
     await app.play("shpyrd.io/process=api", "Running", crash);
     await dana.sees("The change failed");
     await dana.sees(`still runs ${broken}`);
+    mentions(await dana.text("#failure"), "api keeps crashing");
     await dana.check();
 
     await dana.visit(APP);
     await dana.sees(broken, "[aria-label='Process types']");
     await dana.sees("Roll back with the older images", "#failure a");
     await dana.sees("v2", "#exits");
+    await dana.sees("v2", "[aria-label='Instances']");
     lacks("the crashes", await dana.text("#exits"), "v1");
   },
 
@@ -71,7 +73,8 @@ await tell({
   async "the offered way back works"() {
     await dana.open(APP);
     await dana.follow("Return to the images of v1");
-    mentions(await dana.text(), `returns to ${good} of v1`, "may not be able to read");
+    mentions(await dana.text(), `returns to ${good} of v1`, "may not be able to read", "Exact image of api");
+    lacks("the review", await dana.text(), "pinnedImage");
     await dana.check();
     await dana.submit("Roll back to v1");
     await eventually("the first image returns", async () => (await running()) === firstDigest);
@@ -79,6 +82,7 @@ await tell({
     await dana.sees("v3 is live");
     assert.equal(await running(), firstDigest);
     lacks("the overview", await dana.visit(APP), "still runs");
+    mentions((await dana.texts("[aria-label='Recent releases'] tbody tr"))[0], "Rollback to v1", "processes");
   },
 
   async "the earlier changes keep their results"() {
@@ -88,5 +92,25 @@ await tell({
     await dana.open(failedChange);
     await dana.sees("Failed", "#head .state");
     await dana.check();
+  },
+
+  async "a failed deploy can be tried again after a config var has gone live"() {
+    const other = await app.console.app("way-retry");
+    const api = `/api/projects/${other.name}`;
+    await app.console.add("erin", "developer", other.name);
+    const erin = await app.console.visitor("erin");
+    await other.kubelet(false);
+    await app.console.admin(`POST ${api}/deploy`, { image: await other.image("2") });
+    await other.crash(2);
+    await eventually("the deploy has failed", async () => (await app.console.admin(`GET ${api}/overview`)).failedChange);
+    await other.kubelet(true);
+    await erin.open(`/apps/${other.name}/config/set`);
+    await erin.submit("Set config var", { name: "KEY", value: "new" });
+    await erin.sees("v3 is live");
+    await erin.open(`/apps/${other.name}`);
+    await erin.sees("the live release does not include it");
+    await erin.check();
+    await erin.follow("Try again");
+    mentions(await erin.text(), "is made again");
   },
 });

@@ -93,6 +93,14 @@ fn a_server_lists_the_log_store_that_its_first_run_switches_on() {
 }
 
 #[test]
+fn a_server_lists_the_images_of_the_backups_that_setup_switches_on() {
+    let (values, objects) = rendered(&request("server", &[]));
+    let without_location = listed(&values, &objects);
+    let (values, objects) = rendered(&request("small-server", &["backup.url=/var/lib/bko-backups"]));
+    assert_eq!(without_location, listed(&values, &objects));
+}
+
+#[test]
 fn containers_are_found_at_any_depth_of_an_object() {
     let (values, mut objects) = rendered(&request("dev", &[]));
     let pod =

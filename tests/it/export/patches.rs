@@ -45,6 +45,10 @@ fn an_export_has_the_patches_and_labels_of_the_manual() {
     let examples: Vec<&str> = page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("history.yaml"), examples[1]).unwrap();
+    let example = dir.path().join("example.yaml");
+    std::fs::write(&example, examples[0]).unwrap();
+    let output = export(&dir.path().join("example"), &["--profile", example.to_str().unwrap()]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
     let (_, profile) = examples[0].split_once("extends: [default]\n").unwrap();
 
     let (plain, patched) = (objects_with(dir.path(), "", &[]), objects_with(dir.path(), profile, &[]));

@@ -85,6 +85,16 @@ patches:
   - target: {kind: Role}
     patch: '[{"op": "add", "path": "/metadata/labels/example.com~1audited", "value": "true"}]'
 ---
+patches:
+  - target: {group: apps, name: buildkit-operator-buildd}
+    patch: |
+      - {op: add, path: /metadata/annotations/team, value: shop}
+      - {op: test, path: /spec/paused, value: null}
+      - {op: replace, path: /spec/paused, value: true}
+      - {op: add, path: /spec/template/spec/containers/-1/args/-1, value: --last}
+      - {op: move, from: /spec/template/spec/containers/0/args/0, path: /spec/template/spec/containers/0/args/-2}
+      - {op: remove, path: /spec/template/spec/topologySpreadConstraints/-1}
+---
 labels:
   - pairs: {team: platform}
   - pairs: {example.com/cost-center: "42"}

@@ -20,7 +20,7 @@ const LAYER_SIZE: usize = 300_000;
 struct Outside {
     fixture: Fixture,
     proxy: HttpProxy,
-    _registry: Service,
+    registry: Service,
     /// The index of [`BASE`], and its layer for amd64.
     base: (Descriptor, Descriptor),
 }
@@ -45,7 +45,7 @@ impl Outside {
         for arch in [Arch::Amd64, Arch::Arm64] {
             std::fs::rename(fixture.executable(arch, b"body").executable, fixture.path(arch.as_str())).unwrap();
         }
-        Self { fixture, proxy, _registry: registry, base }
+        Self { fixture, proxy, registry, base }
     }
 
     /// Runs a command that must end with this code, and returns its output, or else its errors.
@@ -118,6 +118,24 @@ fn images(summary: &str) -> Vec<(String, String)> {
     let summary: Value = serde_json::from_str(summary).unwrap();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     summary["images"].as_array().unwrap().iter().map(|image| (text(&image["name"]), text(&image["digest"]))).collect()
+}
+
+#[tokio::test]
+#[ignore = "needs docker-registry and skopeo; run make test"]
+async fn a_bundle_has_the_images_that_an_own_operator_starts() {
+    const PROFILE: &str = "extends: default\ncomponents:\n  - {name: own, path: own.yaml, runlevel: rc2, \
+                           namespace: tools, images: ['one.example/acme/declared:1']}\n";
+    const OWN: &str =
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: own}\ndata: {image: 'one.example/acme/found:1'}\n";
+    let outside = Outside::start().await;
+    std::fs::write(outside.fixture.path("mine.yaml"), PROFILE).unwrap();
+    std::fs::write(outside.fixture.path("own.yaml"), OWN).unwrap();
+    let wanted = ["one.example/acme/declared:1", "one.example/acme/found:1"];
+    for name in wanted {
+        publish(&outside.registry.address().to_string(), name, IMAGE_MANIFEST).await;
+    }
+    let bundled = images(&outside.create("own.tar --profile mine.yaml", 0));
+    assert!(wanted.iter().all(|image| bundled.iter().any(|(name, _)| name == image)), "{bundled:?}");
 }
 
 #[tokio::test]

@@ -3,46 +3,45 @@
 use std::fs::read_to_string;
 
 use bko_core::preflight::facilities;
+use bko_engine::k3s::installer::VERSION;
 use serde_json::{Value, json};
 
 use super::Host;
 
 const GUIDE: &str = "docs/apps/server.md";
 
-/// The lines of the first block of a page that installs k3s.
-fn commands(page: &str) -> Vec<String> {
-    let text = read_to_string(page).unwrap();
-    let block = text.split("```").find(|block| block.starts_with("sh\n") && block.contains("get.k3s.io")).expect(page);
-    block.trim().lines().skip(1).map(|line| line.trim().to_owned()).collect()
+/// The first line of a page that contains these words.
+fn line_with(page: &str, words: &str) -> String {
+    read_to_string(page).unwrap().lines().find(|line| line.contains(words)).expect(page).to_owned()
 }
 
 #[test]
-fn the_release_workflow_runs_the_commands_of_the_guide_and_no_others() {
+fn the_release_workflow_runs_the_command_of_the_guide_and_no_others() {
     let workflow: Value = serde_yaml::from_str(&read_to_string(".github/workflows/release.yaml").unwrap()).unwrap();
     let steps = workflow["jobs"]["k3s"]["steps"].as_array().unwrap();
     let lines = steps.iter().filter_map(|step| step["run"].as_str()).flat_map(str::lines);
-    // These provide what the guide requires: the executable, and free disk space.
-    let requirements =
-        ["#", "sha256sum ", "tar ", "install bko-install-", "bko-install --version", "rm -rf /usr/", "df "];
-    let run: Vec<&str> = lines
-        .map(|line| line.trim_start_matches("sudo ").trim_end_matches(" --timeout 20m"))
+    // These provide what the guide requires: the release's address, and free disk space.
+    let requirements = ["#", "python3 -m http.server ", "curl -fsS --head ", "rm -rf /usr/", "df "];
+    let run: Vec<String> = lines
+        .map(|line| line.trim_start_matches("sudo ").trim_end_matches(" --yes"))
         .filter(|line| !requirements.iter().any(|start| line.starts_with(start)))
         .take_while(|line| !line.starts_with("bko-install cluster verify"))
+        .map(|line| line.replace("\"$BKO_RELEASES_URL/install.sh\"", "ADDRESS/install.sh"))
+        .map(|line| line.replace("sudo --preserve-env=BKO_RELEASES_URL ", ""))
         .collect();
-    let without_domain = commands(GUIDE).join("\n").replace(" --set apps.routing.domain=apps.example.com", "");
-    assert_eq!(run.join("\n"), without_domain);
-    assert_eq!(run[0], "bko-install cluster prepare");
+    let pasted = line_with(GUIDE, "/install.sh");
+    assert_eq!(run, [pasted.as_str(), "bko-install cluster setup"]);
+    for page in ["README.md", "docs/operate/restore.md"] {
+        assert!(line_with(page, "/install.sh").starts_with(&pasted), "{page}");
+    }
 }
 
 #[test]
-fn every_page_and_the_command_itself_name_the_same_tested_k3s() {
-    let guide = commands(GUIDE);
-    assert_eq!(commands("tests/tools/archive-readme.md"), guide);
-    for page in ["docs/operate/restore.md", "docs/operate/k3s.md"] {
-        assert_eq!(commands(page), guide[..2], "{page}");
-    }
-    Host::new().prepare(&["--dry-run"], 0, &guide[1]);
-    let minor = guide[1].split_once("INSTALL_K3S_CHANNEL=v1.").unwrap().1.split(' ').next().unwrap();
+fn the_manual_and_the_commands_name_the_same_tested_k3s() {
+    let command = line_with("docs/operate/k3s.md", "get.k3s.io");
+    assert!(command.contains(&format!("INSTALL_K3S_VERSION={VERSION} ")), "{command}");
+    Host::new().prepare(&["--dry-run"], 0, &command);
+    let minor = VERSION.split('.').nth(1).unwrap();
     let finding = facilities::version(&json!({"major": "1", "minor": minor, "gitVersion": "tested"}), &[]);
     assert_eq!(finding.message, "tested");
 }
@@ -50,8 +49,6 @@ fn every_page_and_the_command_itself_name_the_same_tested_k3s() {
 /// The `install` of uutils, which Ubuntu 26.04 has, refuses a group that has a number but no name.
 #[test]
 fn the_backup_folder_is_made_without_install() {
-    for page in [GUIDE, "docs/operate/backup-location.md"] {
-        let text = read_to_string(page).unwrap();
-        assert!(text.contains("chgrp 65532 ") && !text.contains("install -d"), "{page}");
-    }
+    let text = read_to_string("docs/operate/backup-location.md").unwrap();
+    assert!(text.contains("chgrp 65532 ") && !text.contains("install -d"));
 }

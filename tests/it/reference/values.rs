@@ -121,7 +121,8 @@ fn the_page_has_every_value_and_every_profile() {
     page.paragraph(
         "A first `cluster init` also reads some values from the cluster. It sets `cache.keepFreePct` to 18 if the \
          storage class ignores sizes, as `local-path` does. For apps on one server, it sets `daemon.limits.memory` to \
-         3/8 of the server's memory, and at least 1 GiB. Every `cluster init` reads `network.nodeNetworks` again.",
+         3/8 of the server's memory, and at least 512 MiB, and it turns `apps.buckets.startOnFirstUse` on. \
+         Every `cluster init` reads `network.nodeNetworks` again.",
     );
     for (heading, _) in SECTIONS {
         page.block(&format!("## {heading}"));

@@ -13,17 +13,30 @@ use tokio::time::sleep;
 use crate::apps::world::{World, all, items, name, text, write};
 use crate::audit::{Asked, Audit};
 
-/// Each has a database, and some another add-on.
-const APPS: [(&str, Option<&str>); 3] = [("shop", Some("Redis")), ("blog", Some("ObjectBucket")), ("wiki", None)];
+const FIRST_APP: &str = "wiki";
+/// Each has this add-on beside its database.
+const FURTHER_APPS: [(&str, &str); 2] = [("shop", "Redis"), ("blog", "ObjectBucket")];
 /// The group of the processes that are neither of an app nor of a build.
 pub const PLATFORM: &str = "the platform";
 /// For the passes that follow a deploy.
 pub const SETTLING: Duration = Duration::from_secs(20);
 
-/// Installs the profile, and builds and deploys the [`APPS`].
+/// Installs the profile, or finds it installed.
+pub async fn install(world: &World) -> Result<()> {
+    world.stage("init", world.install_server("--set apps.watchSeconds=0")).await.map(drop)
+}
+
+/// Installs the profile, and builds and deploys one app with a database.
 pub async fn prepare(world: &World) -> Result<()> {
-    world.stage("init", world.install_server("--set apps.watchSeconds=0")).await?;
-    let deploys = APPS.map(|(app, addon)| world.stage(app, deploy(world, app, addon)));
+    install(world).await?;
+    world.stage(FIRST_APP, deploy(world, FIRST_APP, None)).await?;
+    sleep(SETTLING).await;
+    Ok(())
+}
+
+/// Builds and deploys two more apps, one of them with the first bucket.
+pub async fn add_apps(world: &World) -> Result<()> {
+    let deploys = FURTHER_APPS.map(|(app, addon)| world.stage(app, deploy(world, app, Some(addon))));
     all(futures::future::join_all(deploys).await)?;
     sleep(SETTLING).await;
     Ok(())
@@ -124,6 +137,12 @@ impl Memory {
         Ok(Self(found))
     }
 
+    /// The MiB of a group's processes: their proportional set size, and its part that is not mapped from files.
+    pub fn total(&self, group: &str) -> [f64; 2] {
+        let sum = |of: fn(&Process) -> f64| self.0.iter().filter(|it| it.group() == group).map(of).sum::<f64>();
+        [sum(|it| it.proportional), sum(|it| it.anonymous)]
+    }
+
     /// The folders of a group's processes.
     pub fn of(&self, group: &'static str) -> impl Iterator<Item = &Path> {
         self.0.iter().filter(move |it| it.group() == group).map(|it| it.folder.as_path())
@@ -142,8 +161,7 @@ impl fmt::Display for Memory {
             for Process { namespace, pod, program, proportional, anonymous, .. } in group {
                 writeln!(f, "| {namespace}/{pod} | {program} | {proportional:.1} | {anonymous:.1} |")?;
             }
-            let sum = |of: fn(&Process) -> f64| group.iter().map(of).sum::<f64>();
-            let (proportional, anonymous) = (sum(|it| it.proportional), sum(|it| it.anonymous));
+            let [proportional, anonymous] = self.total(group[0].group());
             writeln!(f, "| **{}** | | **{proportional:.0}** | **{anonymous:.0}** |", group[0].group())?;
         }
         Ok(())

@@ -72,6 +72,14 @@ async fn traces(world: &World) -> Result<Vec<String>> {
     Ok(found)
 }
 
+/// A script that removes the apps and the platform from the cluster, with their data.
+pub const REMOVE_EVERYTHING: &str = "
+    kubectl get namespaces -o name | grep /app- | xargs --no-run-if-empty kubectl delete
+    bko-install cluster uninstall --cut-apps --cut-builds --delete-caches --delete-databases
+    kubectl get namespaces -o name | { grep -E '/(bko-|buildkit-)' || true; } |
+        xargs --no-run-if-empty kubectl delete --ignore-not-found
+    for kind in $(kubectl get crds -o name | grep -E 'shpyrd|buildkit-' || true); do kubectl delete $kind; done";
+
 /// Loses the cluster, the node's copies of the apps' images, and the files of values. From the first instant on nothing
 /// reaches the location, so it is of no use that pods end in good order.
 pub async fn lose(world: &World, s3: &S3) -> Result<()> {
@@ -87,11 +95,7 @@ pub async fn lose(world: &World, s3: &S3) -> Result<()> {
     digests.extend(own.filter(|(name, _)| name.starts_with(REGISTRY)).map(|(_, digest)| digest));
     write("digests.txt", digests.join("\n"))?;
     let script = format!(
-        "kubectl get namespaces -o name | grep /app- | xargs --no-run-if-empty kubectl delete
-        bko-install cluster uninstall --cut-apps --cut-builds --delete-caches --delete-databases
-        kubectl get namespaces -o name | {{ grep -E '/(bko-|buildkit-)' || true; }} |
-            xargs --no-run-if-empty kubectl delete --ignore-not-found
-        for kind in $(kubectl get crds -o name | grep -E 'shpyrd|buildkit-' || true); do kubectl delete $kind; done
+        "{REMOVE_EVERYTHING}
         images='{} images'
         $images list | {{ grep --fixed-strings --file digests.txt || cat >/dev/null; }} | cut -d ' ' -f 1 |
             xargs --no-run-if-empty $images remove --sync

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bko_testkit::Node;
-use bko_testkit::apps::idle::{Memory, PLATFORM, Requests, SETTLING, prepare};
+use bko_testkit::apps::idle::{Memory, PLATFORM, Requests, SETTLING, add_apps, install, prepare};
 use bko_testkit::apps::world::{World, all};
 use tokio::time::sleep;
 
@@ -20,6 +20,9 @@ pub(crate) async fn an_idle_platform_asks_little(node: Arc<Node>) -> Result<()> 
 
 async fn story(world: &World) -> Result<()> {
     prepare(world).await?;
+    world.stage("Garage has no pod without a bucket", garage_keeps(world, "0")).await?;
+    add_apps(world).await?;
+    world.stage("the first bucket has started Garage", garage_keeps(world, "1")).await?;
     world.stage("the build daemons stop", stop_daemons(world)).await?;
     let requests = world.stage("idle", Requests::during(world, WATCH_PERIOD)).await?;
     let memory = Memory::now(world).await?;
@@ -34,6 +37,17 @@ async fn story(world: &World) -> Result<()> {
         Ok(())
     };
     all([world.stage("few requests", few).await, world.stage("it still notices changes", notices(world)).await])
+}
+
+/// Garage has so many replicas after another `init`, and `cluster status` finds no fault in that.
+async fn garage_keeps(world: &World, replicas: &str) -> Result<()> {
+    install(world).await?;
+    let found = world.sh("", "kubectl -n bko-apps get statefulset garage -o 'jsonpath={.spec.replicas}'").await?;
+    ensure!(found == replicas, "Garage has {found} replicas, want {replicas}");
+    let status = world.sh("", "bko-install cluster status --json").await?;
+    let faults = ["PersistentVolumeClaim bko-apps/garage", ".spec.replicas"];
+    ensure!(!faults.iter().any(|fault| status.contains(fault)), "{status}");
+    Ok(())
 }
 
 /// The daemons of the deploys would stop two minutes later, and those requests do not recur.

@@ -1,6 +1,10 @@
-//! The life of one server: a push, a rehearsal, a preview, `cluster verify`, backups, its loss and its restore.
+//! The life of one server: a push, a rehearsal, a preview, `cluster verify`, backups, its loss, its restore and a
+//! loss of power. Its owner has installed k3s, and runs `cluster prepare` and `cluster init`.
 
+mod first_packet;
+mod host;
 mod shop;
+mod upkeep;
 
 use std::sync::Arc;
 
@@ -10,8 +14,10 @@ use bko_testkit::{ADDRESS, Node, eventually, k3s};
 use serde_json::json;
 
 use self::shop::APP;
+use crate::apps::server::owner;
 use crate::apps::{filled, verify};
 use bko_testkit::apps::forge::Forge;
+use bko_testkit::apps::internet::DOMAIN;
 use bko_testkit::apps::location::{self, PREFIX};
 use bko_testkit::apps::world::{CLIENTS, World, all, mentions, write};
 
@@ -22,11 +28,12 @@ pub(crate) async fn a_server_is_used_backed_up_lost_and_restored(node: Arc<Node>
 
 /// The stages run one after another, because the server has two CPUs and runs one build at a time.
 async fn story(world: &World, s3: &S3) -> Result<()> {
-    // `BKO_EXECUTABLE` may name a release without this verb.
-    if world.sh("", "bko-install cluster --help").await?.contains("prepare") {
-        stage(world, "prepare", world.prepare_server()).await?;
-    }
-    let forge = stage(world, "init with a backup location", install(world, s3)).await?;
+    let refused = stage(world, "init beside Traefik", host::a_stock_k3s_is_refused(world)).await;
+    stage(world, "prepare", host::prepare_adds_what_check_misses(world)).await?;
+    let (forge, printed) = stage(world, "init with a backup location", install(world, s3)).await?;
+    let signed_up = stage(world, "the owner signs up", owner::the_link_works_once(world, &printed)).await;
+    let checked = stage(world, "cluster check", host::check_misses_nothing(world)).await;
+    let installed = all([refused, signed_up, checked]);
     stage(world, "git push of an app with a database and a volume", shop::push(world)).await?;
     stage(world, "a rehearsal", shop::rehearse(world)).await?;
 
@@ -36,14 +43,15 @@ async fn story(world: &World, s3: &S3) -> Result<()> {
     let cleaned = stage(world, "cluster verify has left nothing", nothing_of_verify_is_left(world, s3)).await;
     let backed_up = stage(world, "backups", back_up(world)).await;
     if backed_up.is_err() {
-        return all([previewed, disconnected, verified, cleaned, backed_up]);
+        return all([installed, previewed, disconnected, verified, cleaned, backed_up]);
     }
     let safe = stage(world, "everything is safe", filled::all_is_safe(world)).await;
     let restored = async {
         world.stage("the server is lost", lose(world)).await?;
-        stage(world, "cluster restore", restore(world, s3)).await
+        stage(world, "cluster restore", restore(world, s3)).await?;
+        Box::pin(upkeep::story(world)).await
     };
-    all([previewed, disconnected, verified, cleaned, safe, restored.await])
+    all([installed, previewed, disconnected, verified, cleaned, safe, restored.await])
 }
 
 /// Prints the cluster's state right after a failure, since the loss of the server erases it.
@@ -55,7 +63,8 @@ async fn stage<T>(world: &World, what: &str, work: impl Future<Output = Result<T
     outcome
 }
 
-async fn install<'a>(world: &'a World, s3: &S3) -> Result<Forge<'a>> {
+/// Also returns what `init` has printed.
+async fn install<'a>(world: &'a World, s3: &S3) -> Result<(Forge<'a>, String)> {
     let node = &world.node;
     let (clients, base_image) = (node.archive("clients.tar")?, format!("library/{CLIENTS}"));
     let (forge, ..) = tokio::try_join!(
@@ -77,8 +86,9 @@ async fn install<'a>(world: &'a World, s3: &S3) -> Result<Forge<'a>> {
         "networkPolicy": {"extraEgress": [to_gitea]},
     });
     write("server.yaml", values.to_string())?;
-    world.install_server("--values backup.yaml --values server.yaml").await?;
-    Ok(forge)
+    let line =
+        world.server_line(&format!("--set apps.routing.domain={DOMAIN} --values backup.yaml --values server.yaml"));
+    Ok((forge, world.ends(0, "", &owner::at_a_terminal(&line)).await?))
 }
 
 async fn verify_passes(world: &World) -> Result<()> {

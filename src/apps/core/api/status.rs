@@ -150,7 +150,7 @@ pub enum AppPhase {
     Deploying,
     /// The live release runs, and is the latest.
     Running,
-    /// The same, and `web` has no instance until its next request.
+    /// The live release is the latest, and `web` has no instance until its next request.
     Sleeping,
     /// The last request failed. The live release, if there is one, runs on.
     Failed,
@@ -264,7 +264,7 @@ pub struct DryRunAnswer {
     /// What it waits for, or why it has failed, in one word.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reason: String,
-    /// The same for people.
+    /// What it waits for, or why it has failed, as a message for people.
     #[serde(default, skip_serializing_if = "is_default")]
     pub message: String,
     /// What that message is about.
@@ -290,7 +290,7 @@ pub struct RequestResult {
     /// Why it has failed, in one word. Absent if it has succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The same for people.
+    /// Why it has failed, as a message for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// How many instances each process type was to have, without the types whose instances could not start.

@@ -20,6 +20,9 @@ pub struct Place {
     pub ca_bundle: String,
     /// The operator's public keys of age.
     pub recipients: Vec<String>,
+    /// Whether there are none, so that backups are encrypted to the key that the installation has made itself.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub own_key: bool,
     /// The variables that lead to it through a proxy.
     pub proxy: BTreeMap<String, String>,
     /// The Secrets with which pods of that namespace pull.

@@ -3,7 +3,9 @@
 //! What is built again is the source of the live release. The App's own may be one that has failed, or was rolled back.
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
-use super::{Question, Unavailable, Write, bindings, desired, images, process_builds, saved_images, status, volumes};
+use super::{
+    Question, Unavailable, Write, bindings, images, new_release, process_builds, saved_images, status, volumes,
+};
 use crate::api::{
     AppPhase, Build, BuildPhase, BuildSpec, Image, ReadySubject, Reason, Release, ReleaseSpec, Restored, annotation,
     label,
@@ -136,7 +138,7 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
             let basis = pass.base().unwrap_or(&live.spec).basis.clone();
             old.take_rebuilt(image, &status.images);
             let (build, reason) = (Some(number), Reason::Deploy);
-            Ok(desired::create(pass, ReleaseSpec { build, basis, reason, rollback_to: None, ..old }))
+            Ok(new_release::create(pass, ReleaseSpec { build, basis, reason, rollback_to: None, ..old }))
         }
         _ => {
             let why = build.why_no_image();

@@ -5,8 +5,8 @@ use k8s_openapi::api::core::v1::Secret;
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
 use super::{
-    Unavailable, bindings, config_vars, default_env, desired, images, kept_images, openness, process_secrets, quota,
-    status, volumes,
+    Unavailable, bindings, config_vars, default_env, desired, images, kept_images, new_release, openness,
+    process_secrets, quota, status, volumes,
 };
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
 use crate::restore_point::Moves;
@@ -81,7 +81,7 @@ pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
     };
     // Else the next `config set` would bring back the values that are left behind here.
     restore(pass, &config);
-    Ok(Some(desired::create(pass, spec)))
+    Ok(Some(new_release::create(pass, spec)))
 }
 
 /// The environment of a rollback to `old`, and the app's config vars afterwards.

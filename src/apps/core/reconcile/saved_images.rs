@@ -3,7 +3,7 @@
 //! A Release cannot change, so the copies come with a new one. While the registries serve all images, none is made.
 
 use super::context::{Pass, State, Step};
-use super::{desired, images, status};
+use super::{images, new_release, status};
 use crate::api::{Reason, ReleaseSpec};
 use crate::image_copy::{self, Original};
 
@@ -35,7 +35,7 @@ pub(super) fn release(pass: &mut Pass<'_>) -> Step<Option<State>> {
         // With the basis of the latest release, the App asks for nothing that it did not ask for before.
         let basis = pass.base().unwrap_or(&latest.spec).basis.clone();
         let spec = ReleaseSpec { basis, reason: Reason::Deploy, rollback_to: None, ..spec };
-        return Ok(Some(desired::create(pass, spec)));
+        return Ok(Some(new_release::create(pass, spec)));
     }
     // The App's own image follows, or the next pass would release the lost one again.
     let own = &latest.spec.app_image().reference;

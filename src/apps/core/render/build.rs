@@ -30,7 +30,7 @@ fn parallel_images(config: &Config) -> usize {
 }
 
 /// What the pod takes of a project's quota. The steps run in the farm.
-pub(crate) fn build_resources() -> Resources {
+pub fn build_resources() -> Resources {
     Resources::of(Amounts { cpu: 50, memory: 64000 << 20 }, Amounts { cpu: 1000, memory: 256_000 << 20 })
 }
 

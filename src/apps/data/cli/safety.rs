@@ -28,7 +28,8 @@ pub(crate) async fn run(cli: &Cli, all: bool) -> Outcome<u8> {
         (true, None) => cli.connect().await?.call(LIST_DATA).send().await?,
         (false, _) => cli.open().await?.call(LIST_PROJECT_DATA, &[]).send().await?,
     };
-    cli.show(&json!(safety), &report(&safety.data))?;
+    let note = safety.location_warning.as_ref().filter(|_| all).map(|warning| format!("\nNote: {warning}."));
+    cli.show(&json!(safety), &(report(&safety.data) + note.as_deref().unwrap_or_default()))?;
     Ok((!safety.is_safe).into())
 }
 

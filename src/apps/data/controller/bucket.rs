@@ -1,8 +1,10 @@
-//! The pass of a bucket. Garage is brought to the spec first, and the plan then tells the project. IO: Garage.
+//! The pass of a bucket. Garage is brought to the spec first, and the plan then tells the project. IO: Garage,
+//! and the API server to start it.
 
 mod admin;
 mod http;
 mod s3;
+mod start;
 mod store;
 
 use std::time::Duration;
@@ -37,7 +39,7 @@ impl Addon for ObjectBucket {
         }
         let mut status = self.status.clone().unwrap_or_default();
         let bound = pass.bound();
-        let state = if pass.is_deleted() && bound.is_none() {
+        let mut state = if pass.is_deleted() && bound.is_none() {
             match leave(&mut pass, self).await {
                 Some(state) => state,
                 None => return Ok(pass.release()),
@@ -46,6 +48,12 @@ impl Addon for ObjectBucket {
             let served = serve(&mut pass, self, &mut status).await;
             bound.unwrap_or(served.unwrap_or_else(|problem| problem))
         };
+        if state.reason == http::UNAVAILABLE && pass.config.garage.as_ref().is_some_and(|it| it.starts_on_first_use) {
+            start::garage(&context.requests).await?;
+            if status.bucket.is_none() {
+                state.message = format!("the bucket waits for its server to start; {}", state.message);
+            }
+        }
         let plan = pass.finish(&state, self.status.as_ref(), status, |status| &mut status.addon);
         Ok(if state.phase == Phase::Ready { Plan { again: Some(LOOK_EVERY.unsigned_abs()), ..plan } } else { plan })
     }

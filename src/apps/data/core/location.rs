@@ -16,6 +16,10 @@ pub const FOLDER_BUCKET: &str = "folder";
 pub const WRITER_MOUNT: &str = "/run/bko/writer";
 /// The ConfigMap with the installation's identity. `cluster backup` and `cluster restore` write it.
 const WRITER: &str = "bko-backup-writer";
+/// The variable with the public key that the installation has made itself.
+pub const OWN_RECIPIENT: &str = "BKO_BACKUP_RECIPIENT";
+/// The Secret that has this public key, and not the private one.
+const RECIPIENT_SECRET: &str = "bko-backup-recipient";
 /// The message that explains the lack of backups in an installation made by `cluster restore --drill`.
 pub const DRILL: &str = "this installation is a restore drill, which only reads the backup location";
 /// The group that may write to a backup location that is a folder.
@@ -61,6 +65,13 @@ pub fn grant(pod: &mut Value, containers: &[&str], place: &Place) {
             }
         }
     }
+}
+
+/// The variable [`OWN_RECIPIENT`], if the installation uses its own key. A restore starts without the Secret too.
+pub(crate) fn recipient_variable(location: &Place) -> Option<EnvVar> {
+    let selector = SecretKeySelector { name: RECIPIENT_SECRET.into(), key: "recipient".into(), optional: Some(true) };
+    let source = EnvVarSource { secret_key_ref: Some(selector), ..EnvVarSource::default() };
+    location.own_key.then(|| EnvVar { name: OWN_RECIPIENT.into(), value: None, value_from: Some(source) })
 }
 
 fn bucket_variables(location: &Place) -> Vec<EnvVar> {

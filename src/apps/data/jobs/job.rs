@@ -72,7 +72,7 @@ impl Job<'_> {
 
     /// The operator's public keys.
     pub(crate) fn recipients(&self) -> anyhow::Result<Vec<Recipient>> {
-        Recipient::parse_list(&self.order.place.recipients.join("\n"))
+        location::recipients(&self.order.place)
     }
 
     /// Those and the project's.

@@ -17,6 +17,7 @@
 //! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
 //! | [`retention`], `promise` | which backups have expired; how long a shorter retention waits |
 //! | `space` | how much of the node's disk a Job may fill |
+//! | [`trim`] | which backups go when the location is the server's own disk, and that fills |
 //! | `pooler` | the check that a dump cannot harm the application |
 //! | `collations` | the check for sort orders that a new image has changed |
 //! | `database`, `program`, `counts` | a connection; a child process; the rows of each table |
@@ -45,6 +46,7 @@ mod scrub;
 mod settings;
 mod space;
 mod take;
+pub mod trim;
 mod upload;
 mod verdict;
 

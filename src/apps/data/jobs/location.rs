@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bko_apps_core::config;
-use bko_apps_data_core::location::{MOUNT, WRITER_MOUNT};
+use bko_apps_data_core::location::{MOUNT, OWN_RECIPIENT, WRITER_MOUNT};
 use bko_backup::owner::Writer;
-use bko_backup::{Addressing, Place, S3Flags, S3Settings};
+use bko_backup::{Addressing, Place, Recipient, S3Flags, S3Settings};
+use bko_base::error::hinted;
 
 /// The root of the location. Nothing is asked of it yet.
 pub fn open(place: &config::Place) -> anyhow::Result<Place> {
@@ -16,6 +17,16 @@ pub fn open(place: &config::Place) -> anyhow::Result<Place> {
         return Ok(Place::mounted(root, &place.url));
     }
     Ok(Place::s3(&place.url, settings(place)?)?.with_patience(Duration::from_secs(place.patience_seconds.into())))
+}
+
+/// The operator's public keys, or the one that the installation has made itself.
+pub(crate) fn recipients(place: &config::Place) -> anyhow::Result<Vec<Recipient>> {
+    if !place.own_key {
+        return Recipient::parse_list(&place.recipients.join("\n"));
+    }
+    let missing = "the Secret bko-backup/bko-backup-recipient with the backups' public key is missing";
+    let key = std::env::var(OWN_RECIPIENT).map_err(|_| hinted(missing, "run `bko-install cluster init`"))?;
+    Ok(vec![key.parse()?])
 }
 
 /// `None` before the installation's first heartbeat or archive.

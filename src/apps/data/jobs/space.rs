@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 
 use bko_apps_data_core::job_failure::{Failure, Reason};
+use bko_backup::local::Space;
 use bko_base::quantity::size;
 
 const FREE_SPACE: &str = "free disk space on the node; `bko-install cluster usage` shows what uses it";
@@ -30,9 +31,7 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn of(path: &Path) -> io::Result<Self> {
-        let stats = rustix::fs::statvfs(path)?;
-        let [total, free] = [stats.f_blocks, stats.f_bavail].map(|blocks| blocks.saturating_mul(stats.f_frsize));
-        Ok(Self { total, free })
+        Space::of(path).map(|Space { total, free }| Self { total, free })
     }
 
     /// How many bytes new work may write.

@@ -13,7 +13,7 @@ use crate::job::Job;
 use crate::retention::{self, Retention};
 use crate::take::Taken;
 use crate::verdict::Verdict;
-use crate::{location, promise};
+use crate::{location, promise, trim};
 
 /// In hex. A record may have 1 MiB.
 const LONGEST_SETTINGS: usize = 512 << 10;
@@ -35,6 +35,7 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         settings: settings.filter(|sealed| !sealed.is_empty()),
     };
     let recorded = retention::mark(about.to_value(), about.is_proved);
+    trim::make_space(job, taken.digest.size, async || trim::oldest_dump(&place).await).await?;
     store(job, &place, &format!("{name}{DUMP}"), (taken.at, &taken.digest), recorded).await?;
     let mut report =
         Report { name, bytes: taken.digest.size, proof: about.proof, warning, unproved, ..Report::default() };

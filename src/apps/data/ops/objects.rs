@@ -22,7 +22,7 @@ pub(super) async fn request<T>(ctx: &Context, what: String, call: impl Future<Ou
     })
 }
 
-pub(super) async fn find(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Option<DynamicObject>> {
+pub(crate) async fn find(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Option<DynamicObject>> {
     // Other text could lead to another path of the API server.
     if !dns::is_name(name) {
         return Ok(None);

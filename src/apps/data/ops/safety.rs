@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bko_apps_core::api::{App, label};
 use bko_apps_core::backup_source::BackupSource;
-use bko_apps_core::config::Place;
+use bko_apps_core::config::{Config, Place};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::{preview, project};
 use bko_apps_data_core::location::DRILL;
-use bko_backup_cluster::Status;
+use bko_backup_cluster::{Coverage, Status};
 use bko_base::json;
 use bko_workload::fields::MetadataExt as _;
 use futures::future::try_join_all;
@@ -37,37 +37,38 @@ pub(crate) struct Safety {
     pub(crate) databases_warning: Option<String>,
     /// Why a new volume, bucket or persistent key-value store would not.
     pub(crate) volumes_warning: Option<String>,
+    /// Why the backups would not survive the loss of the server.
+    pub(crate) location_warning: Option<String>,
 }
 
-/// The installation's backup settings, and the status of the cluster's archive. A developer's kubeconfig can read
-/// neither.
+/// The installation's settings, and the status of the cluster's archive. A developer's kubeconfig can read neither.
 #[derive(Default)]
 pub(crate) struct Installation {
-    place: Option<Place>,
-    archive: Option<Status>,
-    is_drill: bool,
+    pub(crate) config: Option<Config>,
+    pub(crate) archive: Option<Status>,
 }
 
 impl Installation {
     pub(crate) async fn read(client: &Client) -> Self {
         let Ok(config) = settings(client.clone()).await else { return Self::default() };
-        let (place, is_drill) = (config.backup, config.drill);
+        let place = &config.backup;
         let archive = if place.url.is_empty() {
             Some(Status::default())
         } else {
             let read = bko_backup_cluster::status(client, &place.archive_namespace);
             tokio::time::timeout(SILENCE_TIMEOUT / 2, read).await.ok().and_then(Result::ok)
         };
-        Self { place: Some(place), archive, is_drill }
+        Self { config: Some(config), archive }
     }
 
     /// Builds the safety report for `objects`. An archive's error may name any project, so only an admin sees it.
     pub(crate) fn answer(&self, objects: &Objects, is_admin: bool, now: Timestamp) -> Safety {
-        let place = self.place.as_ref();
+        let place = self.config.as_ref().map(|config| &config.backup);
+        let is_drill = self.config.as_ref().is_some_and(|config| config.drill);
         let pieces = objects.pieces(place, now);
         let archive = place.map(|_| verdict::archive(self.archive.as_ref(), &pieces, is_admin, now));
         let mut data = Vec::from_iter(archive.into_iter().chain(pieces));
-        let is_off = |piece: &&mut Piece| self.is_drill && ![State::Missing, State::Excluded].contains(&piece.state);
+        let is_off = |piece: &&mut Piece| is_drill && ![State::Missing, State::Excluded].contains(&piece.state);
         for piece in data.iter_mut().filter(is_off) {
             (piece.state, piece.detail) = (State::Off, DRILL.into());
         }
@@ -77,6 +78,7 @@ impl Installation {
             data,
             databases_warning: warning(DataKind::Postgres),
             volumes_warning: warning(DataKind::Volume),
+            location_warning: place.filter(|_| !is_drill).and_then(|place| Coverage::of(&place.url).warning()),
         }
     }
 }
@@ -163,7 +165,7 @@ fn project_of(namespace: &str) -> Option<&str> {
 }
 
 /// Whether an app's data is meant to be deleted with it, as for a preview or the app of `cluster verify`.
-fn is_ephemeral(app: &App) -> bool {
+pub(crate) fn is_ephemeral(app: &App) -> bool {
     preview::parent(&app.metadata).is_some() || app.labels().contains_key(label::SCRATCH)
 }
 
@@ -195,8 +197,7 @@ mod tests {
             ("Redis", "shop", "cache", json!({})),
             ("ObjectBucket", "shop", "files", json!({})),
         ]);
-        let installation =
-            Installation { place: Some(Place::default()), archive: Some(Status::default()), is_drill: false };
+        let installation = Installation { config: Some(Config::default()), archive: Some(Status::default()) };
         let safety = installation.answer(&objects.among(|name| name != "foreign"), false, Timestamp::UNIX_EPOCH);
         let named = safety.data.iter().map(|it| format!("{}/{}", it.project.as_deref().unwrap_or_default(), it.name));
         let want = ["/cluster", "destroyed/data", "shop/data", "shop/db", "shop/files", "shop/queue"];

@@ -15,6 +15,7 @@ use bko_apps_core::api::{
     App, AppPhase, AppStatus, CertificateState, Rehearsal, RehearsalPhase, Release, WAITING_FOR_ACCEPTANCE, annotation,
     label,
 };
+use bko_apps_core::attempt::Attempt;
 use bko_apps_core::config::RoutingMode;
 use bko_apps_core::{job, project, validate};
 use bko_apps_data_core::rehearsal_report;
@@ -133,10 +134,15 @@ impl Request {
             let (reason, message) = ready(&status.conditions);
             let latest = app.annotations().get(annotation::REQUEST);
             if latest != Some(&self.token) {
-                if self.goal.stamp.as_ref().is_some_and(|(key, value)| app.annotations().get(*key) != Some(value)) {
+                let stamp = self.goal.stamp.as_ref();
+                let is_replaced = stamp.is_some_and(|(key, value)| app.annotations().get(*key) != Some(value));
+                if let Some(failed) = Attempt::of(&app).filter(|failed| self.has_failed_as(failed, is_replaced)) {
+                    return Ok(self.end(&status, Some((failed.reason.as_str(), failed.message.as_str()))).await);
+                }
+                if is_replaced {
                     return Ok(self.end(&status, Some(("Superseded", "a later request replaced this one"))).await);
                 }
-                let notice = "A later request replaced this one and includes its changes. Following that request";
+                let notice = "A later request has changed the app too. Following that request";
                 self.emit_once("later", Event::Notice(notice.into()));
             }
             if status.observed_request.as_ref() != latest || status.observed_generation < app.metadata.generation {

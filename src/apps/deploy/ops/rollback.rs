@@ -3,6 +3,7 @@
 //! The controller makes the same check when it answers, so that it also holds for kubectl and for a later change.
 
 use bko_apps_core::api::{App, Release, annotation};
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::project;
 use bko_apps_core::restore_point::Moves;
 use bko_apps_core::rollback::{self, ConfigChoice, ConfigReturn, Options};
@@ -10,9 +11,34 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::change::{Change, deployed};
 use super::follow::Goal;
+use crate::data::ops::objects;
 use crate::ops::context::{Context, Outcome, refused};
 use crate::ops::version;
 use crate::settings::ops::config;
+
+/// A warning for each volume and add-on that the release uses, and that has been deleted since.
+pub(crate) async fn deleted_data(ctx: &Context, to: &Release) -> Vec<String> {
+    let mut used: Vec<(DataKind, &str)> = Vec::new();
+    for mount in to.spec.processes.values().flat_map(|process| &process.volumes) {
+        if !used.contains(&(DataKind::Volume, mount.name.as_str())) {
+            used.push((DataKind::Volume, mount.name.as_str()));
+        }
+    }
+    for binding in &to.spec.bindings {
+        used.extend(DataKind::named(&binding.kind).map(|kind| (kind, binding.name.as_str())));
+    }
+    let (number, mut warnings) = (to.spec.number, Vec::new());
+    for (kind, name) in used {
+        // A caller who may not read the object still gets the rest of the review.
+        if matches!(objects::find(ctx, kind, name).await, Ok(None)) {
+            warnings.push(format!(
+                "v{number} cannot run, because {kind} `{name}` no longer exists. Choose another release, or deploy \
+                 the source of v{number} with the volumes and add-ons that the app uses now."
+            ));
+        }
+    }
+    warnings
+}
 
 /// What a rollback returns to.
 #[derive(Clone, Copy, Debug, Default)]

@@ -74,7 +74,13 @@
 
 - path: /apps/{project}/changes/{handle}
   template: change.html
-  reads: {change: getRequestState, app: getAppOverview, vars: {operation: listConfigVars, when: change.hasEnded}}
+  reads:
+    change: getRequestState
+    app: getAppOverview
+    vars: {operation: listConfigVars, when: change.hasEnded}
+    permissions:
+      operation: getPermissions
+      when: change.isEarlier and change.cause and change.cause.reason == 'RootImage'
   live: {every: 1s, until: change.hasEnded}
 
 - path: /apps/{project}/retry

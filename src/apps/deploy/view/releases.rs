@@ -1,8 +1,9 @@
 //! Releases in a list, and how two of them differ. Pure.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_core::api::{Process, Reason, Release, ReleasePhase, ReleaseSpec, RestorePoint};
+use bko_apps_core::api::{AppStatus, Process, Reason, Release, ReleasePhase, ReleaseSpec, RestorePoint};
 use bko_apps_core::command::as_written;
 use bko_apps_core::history::History;
 use bko_apps_core::prediction::{Change, DataReturn, Prediction, predict};
@@ -42,7 +43,7 @@ pub(crate) struct ReleaseSummary {
     /// The pinned images of the process types that have their own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     images: BTreeMap<String, String>,
-    /// The same images as they are written, with their tags.
+    /// The images of the process types that have their own, as they are written, with their tags.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     written_images: BTreeMap<String, String>,
     revision: Option<String>,
@@ -67,7 +68,8 @@ pub(crate) struct ReleaseSummary {
 impl ReleaseSummary {
     pub(crate) fn of(release: &Release, now: &Snapshot) -> Self {
         let spec = &release.spec;
-        let changed = now.live_before(spec.number).map(|Release { spec: old, .. }| {
+        let before = now.live_before(spec.number).map(|live| replaced_by(release, live, now));
+        let changed = before.as_deref().map(|Release { spec: old, .. }| {
             let parts = [
                 ("image", !old.has_images_of(spec)),
                 ("processes", !old.processes.iter().map(named_fields).eq(spec.processes.iter().map(named_fields))),
@@ -84,7 +86,7 @@ impl ReleaseSummary {
             actor: spec.actor.clone(),
             image: spec.app_image().reference.clone(),
             image_name: (spec.build.is_none() && !spec.has_only_process_images()).then(|| release.app_image_name()),
-            new_images: new_images(now.live_before(spec.number), release),
+            new_images: new_images(before.as_deref(), release),
             kept_images: release.kept_images(),
             is_imageless: spec.has_only_process_images(),
             images: own_images(spec),
@@ -105,6 +107,16 @@ impl ReleaseSummary {
             changed,
         }
     }
+}
+
+/// What ran when `release` replaced `live`. A rollback also replaces the images that stayed after a failed release.
+fn replaced_by<'a>(release: &Release, live: &'a Release, now: &Snapshot) -> Cow<'a, Release> {
+    if release.spec.rollback_to.is_none() {
+        return Cow::Borrowed(live);
+    }
+    let earlier = now.releases.iter().filter(|other| other.spec.number < release.spec.number);
+    let spec = History::of(&AppStatus::default(), earlier).running(live);
+    Cow::Owned(Release { spec, ..live.clone() })
 }
 
 /// The names of the pulled images of `new` that `old` did not run in the same process.
@@ -176,7 +188,8 @@ struct Setting {
 impl ReleaseChanges {
     pub(crate) fn new(from: Option<&Release>, to: &Release, variables: Option<Differences>, now: &Snapshot) -> Self {
         let summary = |release| ReleaseSummary::of(release, now);
-        let (cause, settings) = (Cause::of_release(to), settings(from, to));
+        let before = from.map(|live| replaced_by(to, live, now));
+        let (cause, settings) = (Cause::of_release(to), settings(before.as_deref(), to));
         Self {
             from: from.map(summary),
             to: summary(to),
@@ -348,6 +361,24 @@ mod tests {
             json!([names, changes.prediction.unwrap().kept_images])
         };
         assert_eq!([found(false), found(true)], [json!([[], ["db"]]), json!([["db.pinnedImage", "db.image"], []])]);
+    }
+
+    #[test]
+    fn a_rollback_that_replaces_the_kept_image_of_a_failed_release_has_changed_the_image() {
+        let mut releases = [(3, 1), (2, 2), (1, 1)].map(|(number, tag)| {
+            let db = json!({"image": format!("db:{tag}"), "volumes": [{"name": "data", "path": "/data"}]});
+            let mut release = release(number, number != 2, &format!("db@{tag}"), json!({"db": db}));
+            release["spec"]["resolved"] = json!({"db": {"pinned": {"image": {"reference": format!("db@{tag}")}}}});
+            release
+        });
+        releases[0]["spec"]["rollbackTo"] = json!(1);
+        releases[1]["status"]["phase"] = json!("RolledBack");
+        let now = snapshot(json!({"status": {"liveRelease": 3, "targetRelease": 3}, "releases": releases}));
+        let changes = ReleaseChanges::new(now.live_before(3), &now.releases[0], None, &now);
+        let names = Vec::from_iter(changes.settings.iter().map(|setting| setting.name.as_str()));
+        assert_eq!(names, ["db.pinnedImage", "db.image"]);
+        assert_eq!(changes.to.changed.unwrap(), ["image", "processes"]);
+        assert_eq!(changes.to.new_images, ["db:1"]);
     }
 
     #[test]

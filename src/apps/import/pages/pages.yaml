@@ -6,7 +6,7 @@
 # A Compose file is too long for an address, so its review is the answer of this form, and carries the file on.
 - path: /apps/{project}/compose
   template: compose.html
-  reads: {app: getAppOverview, vars: listConfigVars}
+  reads: {app: getAppOverview, vars: listConfigVars, permissions: getPermissions}
   action:
     call: {operation: checkCompose, body: {compose: form.compose, databases: query.databases or none}}
 
@@ -15,6 +15,7 @@
   reads:
     app: getAppOverview
     vars: listConfigVars
+    permissions: getPermissions
     of_template:
       operation: checkTemplate
       when: query.template

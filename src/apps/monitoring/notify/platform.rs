@@ -15,6 +15,9 @@ use crate::sight::{Fault, Sight, Sights};
 
 const LOG_STORE: &str = "log-store";
 
+/// The installer's annotation of a workload that has no pod until it is needed.
+const STARTS_ON_FIRST_USE: &str = "bko-install/starts-on-first-use";
+
 /// The key of a workload, and the prefix of the keys that fail with it.
 const CONSEQUENCES: [(&str, &str); 6] = [
     ("down/bko-console/control-plane-db", "saves"),
@@ -75,8 +78,9 @@ pub(crate) fn workload(Workload { metadata, spec, status }: &Workload) -> [(Stri
         command: "bko-install cluster status".into(),
         ..Fault::default()
     };
-    // The installer scales nothing to zero, but a DaemonSet may select no node.
-    let (down, degraded) = if ready == 0 && (desired > 0 || spec.replicas.is_some()) {
+    // Only a workload before its first use, and a DaemonSet that selects no node, are meant to have no pod.
+    let awaits_use = metadata.annotations.as_ref().is_some_and(|all| all.contains_key(STARTS_ON_FIRST_USE));
+    let (down, degraded) = if ready == 0 && (desired > 0 || (spec.replicas.is_some() && !awaits_use)) {
         // An upgrade may end the only pod before the new image is pulled.
         let is_slow = status.is_rolling_out();
         (Sight::Failing(Fault { may_pass: true, is_slow, ..fault("is down") }), Sight::Unsure)
@@ -175,6 +179,16 @@ mod tests {
             (None, json!({}), ""),
         ] {
             assert_eq!(failing(judged("a", replicas, status).into()), want);
+        }
+    }
+
+    #[test]
+    fn a_workload_that_awaits_its_first_use_is_down_only_once_it_is_started() {
+        for (replicas, want) in [(0, ""), (1, "down/bko-apps/garage")] {
+            let annotations = json!({STARTS_ON_FIRST_USE: "true"});
+            let metadata = json!({"namespace": "bko-apps", "name": "garage", "annotations": annotations});
+            let object = json!({"metadata": metadata, "spec": {"replicas": replicas}});
+            assert_eq!(failing(workload(&bko_base::json::from_value(&object).unwrap()).into()), want);
         }
     }
 

@@ -8,8 +8,10 @@ mod model;
 
 use std::collections::BTreeMap;
 
+use bko_apps_core::config::Place;
 use bko_apps_core::disk::Disk;
 use bko_apps_metrics::samples::Samples;
+use bko_backup_cluster::Coverage;
 use bko_base::{json, printable};
 use bko_workload::kubelet::Summary;
 use k8s_openapi::api::core::v1::Node;
@@ -22,7 +24,7 @@ use super::metrics;
 use crate::data::ops::disk_limit;
 use crate::data::ops::safety::Objects;
 use crate::deploy::ops::cache;
-use crate::ops::context::{Outcome, ask, settings};
+use crate::ops::context::{Outcome, SILENCE_TIMEOUT, ask, settings};
 use crate::projects::ops::kept::KeptProject;
 
 /// How many kubelets are asked at the same time.
@@ -43,8 +45,10 @@ pub(crate) async fn read(
     kept: Vec<KeptProject>,
     source: Source,
 ) -> Outcome<ClusterUsage> {
-    let farm_namespaces = settings(client.clone()).await?.farm_namespaces;
+    let config = settings(client.clone()).await?;
     let mut notes = Vec::new();
+    let backup_bytes = or_note(local_backups(client, &config.backup).await, "Backups are not measured", &mut notes);
+    let farm_namespaces = config.farm_namespaces;
     let report = or_note(disk_limit::disk_report(client).await, "Folders of nodes are not measured", &mut notes);
     let caches = match farm_namespaces.last() {
         Some(namespace) => {
@@ -59,7 +63,16 @@ pub(crate) async fn read(
     };
     let samples = or_note(samples, "Memory, and volumes with a disk of their own, are not measured", &mut notes);
     let kept = kept.into_iter().map(|project| project.name).collect();
-    Ok(ledger::account(&Observed { objects, kept, farm_namespaces, caches, disks, samples }, notes))
+    Ok(ledger::account(&Observed { objects, kept, farm_namespaces, caches, disks, samples, backup_bytes }, notes))
+}
+
+/// The space that backups take, if their location is the server's own disk.
+async fn local_backups(client: &Client, place: &Place) -> Outcome<Option<u64>> {
+    if Coverage::of(&place.url) != Coverage::OwnDisk {
+        return Ok(None);
+    }
+    let status = bko_backup_cluster::status(client, &place.archive_namespace);
+    Ok(tokio::time::timeout(SILENCE_TIMEOUT / 2, status).await??.changes.local_bytes)
 }
 
 fn or_note<T: Default>(outcome: Outcome<T>, consequence: &str, notes: &mut Vec<String>) -> T {

@@ -8,7 +8,7 @@ use crate::api::console::{context, open, snapshot, snapshot_with};
 use crate::api::routes::number;
 use crate::data::ops::restore_points::Destination;
 use crate::deploy::ops::follow::Request;
-use crate::deploy::ops::rollback::undone;
+use crate::deploy::ops::rollback::{deleted_data, undone};
 use crate::deploy::ops::variables;
 use crate::deploy::view::builds::Timeline;
 use crate::deploy::view::releases::{ReleaseChanges, RollbackQuery};
@@ -97,5 +97,11 @@ async fn rollback(call: Call, query: RollbackQuery) -> Outcome<ReleaseChanges> {
     let variables = variables::restored(&ctx, now.release(now.status.live_release), to).await?;
     let mut changes = ReleaseChanges::of_rollback(to, images, data.as_ref(), variables, &now);
     changes.undone = undone(&ctx, &now.app, to).await?;
+    // A rollback of code and data runs on copies, and does not need the originals.
+    if data.is_none()
+        && let Some(prediction) = &mut changes.prediction
+    {
+        prediction.warnings.extend(deleted_data(&ctx, to).await);
+    }
     Ok(changes)
 }

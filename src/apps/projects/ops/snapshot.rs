@@ -36,8 +36,8 @@ pub(crate) struct Snapshot {
     pub(crate) cause: Option<Cause>,
     /// The last lines of the build or the release command that runs.
     pub(crate) output: Vec<String>,
-    /// Whether an instance has exited, and the installation has a log store.
-    pub(crate) has_exit_logs: bool,
+    /// Whether the installation has a log store.
+    pub(crate) has_log_store: bool,
 }
 
 impl Snapshot {
@@ -66,9 +66,8 @@ impl Snapshot {
             }
             _ => Vec::new(),
         };
-        let has_exits = !status.exits.is_empty() || instances.iter().any(|one| one.last_exit.is_some());
-        let has_exit_logs = has_exits && ctx.config().await.is_ok_and(|config| config.log_store);
-        Ok(Self { app, status, releases, builds, rehearsals, instances, volumes, cause, output, has_exit_logs })
+        let has_log_store = ctx.config().await.is_ok_and(|config| config.log_store);
+        Ok(Self { app, status, releases, builds, rehearsals, instances, volumes, cause, output, has_log_store })
     }
 
     /// Only the App and its releases, as they are now.

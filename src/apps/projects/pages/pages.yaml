@@ -8,6 +8,7 @@
     controller: {operation: getControllerState, optional: true}
     failed_addons: {operation: listFailedResources, optional: true}
     safety: {operation: listData, optional: true}
+    guide: {operation: getSetupGuide, optional: true}
   live: {every: 5s}
 
 # All viewers of an app share what `getAppOverview`, `getRequestState` and `getBuildTimeline` read, so an interval here

@@ -91,6 +91,8 @@ pub(crate) struct Overview {
     exits: Vec<InstanceExit>,
     /// Whether an instance has exited, and the installation has a log store in which to look for the cause.
     has_exit_logs: bool,
+    /// Whether the installation has a log store.
+    has_log_store: bool,
     volumes: Vec<VolumeSummary>,
     /// All that are kept, the newest first.
     releases: Vec<ReleaseSummary>,
@@ -232,7 +234,9 @@ impl From<&Snapshot> for Overview {
             kept_images: kept_images(now),
             instances: now.instances.iter().map(|one| with_release(one, now)).collect(),
             exits: status.exits.clone(),
-            has_exit_logs: now.has_exit_logs,
+            has_exit_logs: now.has_log_store
+                && (!now.status.exits.is_empty() || now.instances.iter().any(|one| one.last_exit.is_some())),
+            has_log_store: now.has_log_store,
             volumes: volumes(now),
             releases: now.releases.iter().map(|release| ReleaseSummary::of(release, now)).collect(),
             builds: now.builds.iter().map(|build| BuildSummary::of(build, now)).collect(),
@@ -259,12 +263,14 @@ fn has_default_size(now: &Snapshot, release: &bko_apps_core::api::Release, name:
 }
 
 /// An instance with its own image outlasts releases, so its pod names none. It belongs to the release that rolls out if
-/// it was created for that one, and otherwise to the live release. Both must have its image.
+/// it was created for that one, else to the live release, and else to the failed release whose image it has kept. That
+/// release must have its image.
 fn with_release(instance: &Instance, now: &Snapshot) -> Instance {
     let digest = instance.image.as_deref().and_then(image_copy::digest);
     let target =
         now.release(now.status.target_release).filter(|target| target.creation_timestamp() <= instance.created_at);
-    let running = target.into_iter().chain(now.release(now.status.live_release)).find(|release| {
+    let kept = now.release(now.status.processes.get(&instance.process).and_then(|process| process.kept_release));
+    let running = [target, now.release(now.status.live_release), kept].into_iter().flatten().find(|release| {
         digest.is_some() && image_copy::digest(&release.spec.image_of(&instance.process).reference) == digest
     });
     Instance { release: instance.release.or(running.map(|release| release.spec.number)), ..instance.clone() }
@@ -397,6 +403,22 @@ mod tests {
         }))));
         assert_eq!(app["processes"][0]["image"], "db:2");
         assert_eq!(app["keptImages"], json!([{"process": "db", "image": "db:2", "release": 2, "older": "db:1"}]));
+    }
+
+    #[test]
+    fn an_instance_with_a_kept_image_belongs_to_the_release_that_brought_it() {
+        let image = |number: u32| format!("hub.example/db@sha256:{}", number.to_string().repeat(64));
+        let releases = [2, 1].map(|number| {
+            let resolved = json!({"db": {"pinned": {"image": {"reference": image(number)}}}});
+            json!({"spec": {"number": number, "processes": {"db": {"image": "db"}}, "resolved": resolved}})
+        });
+        let status = json!({"liveRelease": 1, "targetRelease": 1, "processes": {"db": {"keptRelease": 2}}});
+        let now = snapshot(json!({"status": status, "releases": releases}));
+        let fields = json!({
+            "instance": "db.1", "process": "db", "image": image(2), "state": "Running", "ready": true,
+            "restarts": 0, "pod": "shop-db", "hasEnded": false,
+        });
+        assert_eq!(with_release(&bko_base::json::from_value(&fields).unwrap(), &now).release, Some(2));
     }
 
     #[test]

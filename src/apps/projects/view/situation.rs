@@ -83,7 +83,12 @@ fn advice(reason: &str) -> Option<&'static str> {
              `exposure` with `bko-install app exposure`"
         }
         "SwitchRefused" => {
-            "in shpyrd.yaml, name the add-ons and volumes that the app uses now, or deploy with `--switch-to NAME`"
+            "in shpyrd.yaml, name the add-ons and volumes that the app uses now, or switch to the others with \
+             `bko-install app deploy --switch-to NAME` or `git push -o switch-to=NAME`"
+        }
+        "VolumeMissing" => {
+            "a new volume is empty, so if this one was deleted, restore its backup under Deleted data, or mount \
+             another volume"
         }
         WAITING_FOR_ACCEPTANCE => "read the rehearsal's report, and then accept it or cancel the change",
         "Cancelled" => "try the change again, or deploy another version",

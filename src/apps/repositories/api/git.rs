@@ -108,7 +108,13 @@ fn refusal(commands: &Commands, problem: &Problem) -> Vec<u8> {
 }
 
 fn error(commands: &Commands, text: &str, hint: Option<&str>) -> Vec<u8> {
-    commands.say(&format!("error: {text}{}", hint.map(|hint| format!("\nhint: {hint}")).unwrap_or_default()))
+    let hint = hint.map(|hint| format!("\nhint: {}", with_push_options(hint)));
+    commands.say(&format!("error: {text}{}", hint.unwrap_or_default()))
+}
+
+/// Hints name the flags of `app deploy`, which Git does not take.
+fn with_push_options(hint: &str) -> String {
+    hint.replace("--switch-to ", "-o switch-to=")
 }
 
 /// The push succeeds only if its commit is live.
@@ -123,4 +129,14 @@ fn ending(commands: &Commands, Report { info, .. }: &Report) -> Vec<u8> {
     let how = if cause.reason == WAITING_FOR_ACCEPTANCE { "is on hold" } else { "failed" };
     let why = format!("the deploy {how}: {}", cause.reason);
     [error(commands, &cause.to_string(), cause.hint.as_deref()), live, commands.end(Some(&why))].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_names_the_push_options() {
+        assert_eq!(with_push_options("pass --switch-to db --switch-to kv"), "pass -o switch-to=db -o switch-to=kv");
+    }
 }

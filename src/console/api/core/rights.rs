@@ -177,6 +177,9 @@ pub struct Caller {
     /// Whether an administrator chose the password of this session's person.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_assigned_password: bool,
+    /// Whether this session's person uses two-factor authentication. Absent for a token, and without a password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_two_factor: Option<bool>,
 }
 
 impl Caller {
@@ -193,6 +196,7 @@ impl Caller {
             must_set_up_two_factor: false,
             token: None,
             has_assigned_password: false,
+            has_two_factor: None,
         }
     }
 

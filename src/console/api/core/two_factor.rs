@@ -78,6 +78,35 @@ pub struct TwoFactorProof {
     pub code: Secret,
 }
 
+/// The factors that a person has, which a session must present again to see the recovery file.
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Reauthentication {
+    /// The caller's current password.
+    #[schemars(length(max = LONGEST_PASSWORD))]
+    pub password: Secret,
+    /// A code from the authenticator app, or a recovery code, if two-factor authentication is on.
+    #[schemars(length(max = LONGEST_CODE))]
+    pub code: Option<Secret>,
+}
+
+/// The file that restores the installation on a new server.
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryFile {
+    /// A name to save it under.
+    pub file_name: String,
+    /// Its contents, with the private key that opens all backups.
+    pub text: Secret,
+}
+
+impl RecoveryFile {
+    /// A file with this name and these contents.
+    pub fn new(file_name: &str, text: String) -> Self {
+        Self { file_name: file_name.into(), text: Secret(text) }
+    }
+}
+
 /// New recovery codes. They are shown only this once.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -154,6 +154,23 @@ async fn a_form_acts_only_with_its_token_and_with_fields_that_can_be_read() {
 }
 
 #[tokio::test]
+async fn a_dismissal_becomes_a_cookie_only_if_its_key_is_a_plain_name() {
+    let browser = Browser::new();
+    let dismiss = async |key: &str| {
+        let form = browser.filled("/ui/things/shop/order", &format!("back=/things&key={key}")).await;
+        let request = Request::builder().method("POST").uri("/ui/dismiss").header("cookie", "mine");
+        let answer = browser.0.clone().oneshot(request.body(Body::from(form)).unwrap()).await.unwrap();
+        let cookie = answer.headers().get(header::SET_COOKIE).map(|cookie| cookie.to_str().unwrap().to_owned());
+        (answer.status().as_u16(), cookie)
+    };
+    let cookie = "dismissed-a-tip=1; Path=/; Max-Age=31536000; SameSite=Lax; HttpOnly";
+    assert_eq!(dismiss("a-tip").await, (303, Some(cookie.to_owned())));
+    for key in ["", "a%3Bb", "a".repeat(64).as_str()] {
+        assert_eq!(dismiss(key).await, (400, None), "{key}");
+    }
+}
+
+#[tokio::test]
 async fn events_go_on_after_the_last_one_that_the_browser_has_and_end_with_done() {
     let headers = [ME[0], ("accept", "text/event-stream"), ("last-event-id", "1")];
     let (_, events) = Browser::new().ask("/ui/things", &headers, "").await;

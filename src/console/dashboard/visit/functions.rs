@@ -11,6 +11,7 @@ use minijinja::{Error, ErrorKind, Value, context};
 use sha2::{Digest as _, Sha256};
 
 use super::{Values, Visit};
+use crate::action::DISMISSED_COOKIE;
 use crate::address::{Address, Query, segment, with_query};
 use crate::api::Api;
 use crate::page::placeholder;
@@ -38,6 +39,7 @@ impl Visit {
             ("me", Serde(&visitor.caller).into()),
             ("now", Timestamp::now().as_millisecond().into()),
             ("theme", self.theme().into()),
+            ("dismissed", Serde(self.dismissed()).into()),
             ("nav", self.nav().into()),
             ("form_token", format!("{}.{}", self.form_token(), self.form_id).into()),
             ("back", with_query(&address.path, &address.query).into()),
@@ -52,9 +54,18 @@ impl Visit {
         all.into_iter().map(|(name, value)| (name.into(), value)).collect()
     }
 
+    /// Each as `NAME=VALUE`.
+    fn cookies(&self) -> impl Iterator<Item = &str> {
+        let lines = self.head.headers.get_all(header::COOKIE).into_iter().filter_map(|line| line.to_str().ok());
+        lines.flat_map(|line| line.split(';')).map(str::trim)
+    }
+
+    fn dismissed(&self) -> Vec<&str> {
+        self.cookies().filter_map(|cookie| cookie.strip_prefix(DISMISSED_COOKIE)?.strip_suffix("=1")).collect()
+    }
+
     fn theme(&self) -> &'static str {
-        let cookies = self.head.headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
-        let chosen = cookies.flat_map(|line| line.split(';')).find_map(|cookie| cookie.trim().strip_prefix("theme="));
+        let chosen = self.cookies().find_map(|cookie| cookie.strip_prefix("theme="));
         ["light", "dark"].into_iter().find(|theme| Some(*theme) == chosen).unwrap_or("auto")
     }
 

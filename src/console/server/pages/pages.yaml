@@ -44,6 +44,7 @@
   reads: {person: getPerson, projects: listProjects}
   action:
     requires:
+      choose a project: form.project
       choose a role: form.role
     call: {operation: addMember, path: {project: form.project}, body: {email: person.email, role: form.role}}
     then: url('/people', person.id)
@@ -113,6 +114,7 @@
   reads: {team: getTeam, projects: listProjects}
   action:
     requires:
+      choose a project: form.project
       choose a role: form.role
     call: {operation: addMember, path: {project: form.project}, body: {team: team.name, role: form.role}}
     then: url('/teams', team.name)

@@ -1,15 +1,16 @@
-//! The endpoints that set up, change, require and reset two-factor authentication.
+//! The endpoints that set up, change, require and reset two-factor authentication, and the one that asks for both
+//! factors again before it shows the recovery file.
 
 use bko_api::console::{
     DISABLE_TWO_FACTOR, ENABLE_TWO_FACTOR, GET_TWO_FACTOR, GET_TWO_FACTOR_SETUP, RENEW_RECOVERY_CODES,
-    RESET_TWO_FACTOR, SET_TWO_FACTOR_POLICY, START_TWO_FACTOR_SETUP,
+    RESET_TWO_FACTOR, SET_TWO_FACTOR_POLICY, SHOW_RECOVERY_FILE, START_TWO_FACTOR_SETUP,
 };
 use bko_api::{Call, Caller, Endpoint, Outcome, Problem, Reason};
 use bko_api_core::people::Person;
 use bko_api_core::rights::Credential;
 use bko_api_core::two_factor::{
-    Code, RecoveryCodes, TwoFactor, TwoFactorConfirmation, TwoFactorPolicy, TwoFactorProof, TwoFactorSetup,
-    TwoFactorStart,
+    Code, Reauthentication, RecoveryCodes, RecoveryFile, TwoFactor, TwoFactorConfirmation, TwoFactorPolicy,
+    TwoFactorProof, TwoFactorSetup, TwoFactorStart,
 };
 use bko_api_core::valid::Secret;
 use bko_api_store::{Hash, Login};
@@ -30,6 +31,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         RENEW_RECOVERY_CODES.serve(renew),
         SET_TWO_FACTOR_POLICY.serve(set_policy),
         RESET_TWO_FACTOR.serve(reset),
+        SHOW_RECOVERY_FILE.serve(show_recovery_file),
     ]
 }
 
@@ -110,6 +112,24 @@ async fn renew(call: Call, proof: TwoFactorProof) -> Outcome<RecoveryCodes> {
     let (login, guess) = check_proof(&console, &call, &proof).await?;
     let codes = console.store.renew_recovery_codes(&login, guess.factor(Reason::Forbidden)?).await?;
     guess.settle(&console, codes, Reason::Forbidden).await
+}
+
+async fn show_recovery_file(call: Call, proof: Reauthentication) -> Outcome<RecoveryFile> {
+    let console = call.state::<Console>()?;
+    session(&console, &call).map_err(|_| {
+        Problem::new(Reason::Forbidden, "the recovery file is shown only to a person who has signed in")
+            .hint("an administrator can write it with `bko-install cluster recovery-file`")
+    })?;
+    let code = proof.code.as_ref().map(|code| Code::parse(&code.0)).transpose()?;
+    let login = check_password(&console, &call.caller, &proof.password).await?;
+    if let Some(key) = console.store.totp_key(&login).await? {
+        let missing = || Problem::new(Reason::Invalid, "code: expected a code from your authenticator app");
+        let guess = Guess::count(&console, &login, key, code.ok_or_else(missing)?).await?;
+        let accepted = console.store.use_second_factor(&login, guess.factor(Reason::Forbidden)?).await?;
+        guess.settle(&console, accepted, Reason::Forbidden).await?;
+    }
+    let absent = || Problem::new(Reason::NotFound, "this installation has no recovery file");
+    console.recovery.as_ref().ok_or_else(absent)?.file().await
 }
 
 /// An owner's token may be older than the owner's second factor, so it must not remove anybody's.

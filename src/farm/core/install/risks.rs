@@ -111,6 +111,7 @@ mod tests {
             generated: Vec::new(),
             expected: Vec::new(),
             policies: BTreeMap::default(),
+            own_images: bko_core::manifest::OwnImages::default(),
         }
     }
 

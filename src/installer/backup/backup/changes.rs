@@ -28,7 +28,7 @@ impl Backup<'_> {
     ) -> Result<bool, Failure> {
         let archives = shelf::of(place, &found.id)?;
         let saves = archives.below(shelf::SAVES)?;
-        let recipients = self.recipients_of(installation)?;
+        let recipients = self.recipients_of(installation).await?;
         let state = fingerprint::read(installation, found, self.contributors, &recipients).await?;
         let newest = [archives.last_good().await?, saves.last_good().await?];
         let newest = newest.into_iter().flatten().max_by_key(|record| record.created);

@@ -1,8 +1,10 @@
 //! The loop of the Deployment `bko-backup-changes`, which saves changes and records how that went. IO: the API server
 //! and the backup location.
 
+use std::path::Path;
 use std::time::Duration;
 
+use bko_backup::local::{Coverage, FOLDER, used_bytes};
 use bko_backup::{Place, is_unmounted};
 use bko_base::error::{Failure, failed, one_line};
 use bko_base::printable;
@@ -12,11 +14,11 @@ use kube::Client;
 use serde_json::Value;
 use tokio::time::{MissedTickBehavior, timeout};
 
-use super::Backup;
+use super::{Backup, trim};
 use crate::failpoint::Countdown;
-use crate::note::JOURNAL;
+use crate::note::{JOURNAL, PLACE};
 use crate::outcome::Changes;
-use crate::{api, installation, ownership, shelf};
+use crate::{api, installation, local, ownership, shelf};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The next attempt does not upload the same parts of images again.
@@ -81,7 +83,15 @@ impl Backup<'_> {
         let place = place.with_patience(Duration::ZERO);
         ownership::heartbeat(client, &found.id, &place, CHECK_INTERVAL).await?;
         let is_on = installation.values.get("backup.changes") == Some(&Value::Bool(true));
-        if !is_on || JOURNAL.read::<Value>(client, &found.namespace).await?.is_some() {
+        if JOURNAL.read::<Value>(client, &found.namespace).await?.is_some() {
+            return Ok(Pass::Skipped);
+        }
+        match trim::all(&place, &shelf::of(&place, &found.id)?, self.contributors).await {
+            Ok(0) => {}
+            Ok(count) => report::message(self.global, &format!("the disk is filling: deleted {count} older backups")),
+            Err(error) => report::complain(&format!("warning: cannot delete older backups: {}", one_line(&error))),
+        }
+        if !is_on {
             return Ok(Pass::Skipped);
         }
         tokio::select! {
@@ -101,7 +111,17 @@ impl Backup<'_> {
         }
         let is_current = matches!(pass, Some(Pass::Saved | Pass::Current));
         let saved_until = if is_current { Some(self.started) } else { old.saved_until };
-        Ok(Changes { checked: Some(now), saved_until, error }.write(client, namespace).await?)
+        let place = PLACE.read::<Value>(client, namespace).await?.unwrap_or_default();
+        let url = place["url"].as_str().unwrap_or_default();
+        let is_beside_data = url.starts_with('/') && local::is_on_disk_of_node(Path::new(installation::MOUNT));
+        let own_disk_folder = is_beside_data.then(|| url.to_owned());
+        let is_local = Coverage::of(url) == Coverage::OwnDisk;
+        let folder = if self.args.nightly { installation::MOUNT } else { FOLDER };
+        let measure = move || is_local.then(|| used_bytes(Path::new(folder)));
+        let local_bytes = tokio::task::spawn_blocking(measure).await?;
+        Ok(Changes { checked: Some(now), saved_until, error, local_bytes, own_disk_folder }
+            .write(client, namespace)
+            .await?)
     }
 }
 

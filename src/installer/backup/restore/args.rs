@@ -16,10 +16,14 @@ use crate::shelf::SourceArgs;
 #[command(mut_args = without_choice, after_long_help = None::<&str>)]
 pub struct RestoreArgs {
     #[command(flatten)]
-    pub(super) source: SourceArgs,
+    pub(crate) source: SourceArgs,
     /// The file with the age private key, or - for standard input
-    #[arg(long, short, value_name = "FILE", required_unless_present = "abandon")]
+    #[arg(long, short, value_name = "FILE", required_unless_present_any = ["abandon", "recovery_file"])]
     pub(super) identity: Option<PathBuf>,
+    /// The file that `cluster recovery-file` wrote, or - for standard input; it has the key, and the location unless
+    /// --from or --file names another
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["identity", "abandon", "state_dir"])]
+    pub(super) recovery_file: Option<PathBuf>,
     /// Restore only this project; may be repeated. In an empty cluster, the installation is restored too
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(super) project: Vec<String>,
@@ -70,7 +74,7 @@ pub struct RestoreArgs {
     #[arg(long, hide = true, value_name = "N")]
     pub(super) stop_at: Option<usize>,
     #[command(flatten)]
-    pub(super) init: InitArgs,
+    pub(crate) init: InitArgs,
 }
 
 /// A restore chooses the components itself, and takes a bundle of images as `init` does.

@@ -22,7 +22,7 @@ use crate::failpoint::Countdown;
 use crate::latest::left_out_projects;
 use crate::layout::{Manifest, Opened, Part};
 use crate::note::JOURNAL;
-use crate::{api, keys};
+use crate::{api, keys, own_key};
 
 /// All that the steps need.
 struct Run<'a> {
@@ -199,6 +199,10 @@ impl<'a> Run<'a> {
             for key in keys {
                 self.countdown.tick();
                 installer::put_key(installation, key).await?;
+                // Whoever has opened the archive has this key.
+                if Live(key).name() == Some(own_key::SECRET) {
+                    own_key::mark_written(installation).await?;
+                }
             }
             if journal.is_fresh {
                 installer::record_settings(installation, settings.clone()).await?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use bko_base::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
 use bko_base::object::{Live, Runlevel};
 use bko_core::manifest::export::Recipe;
@@ -11,7 +11,7 @@ use bko_core::plan::{Progress, Settings, is_ours};
 use bko_engine::cli::Global;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cluster::record;
-use bko_engine::commands::cluster::{self, ClusterCommand, InitArgs};
+use bko_engine::commands::cluster::InitArgs;
 use serde_json::Value;
 
 use super::args::RestoreArgs;
@@ -64,26 +64,15 @@ pub(super) fn later(rendered: &Rendered, stores: &[&str]) -> Vec<String> {
     late.into_iter().map(str::to_owned).collect()
 }
 
-/// Runs `cluster init` without the components in `skip`. It has a runtime of its own, and so a thread.
+/// Runs `cluster init` without the components in `skip`.
 pub(super) fn init(args: &RestoreArgs, namespace: &str, skip: Vec<String>, global: &Global) -> Result<(), Failure> {
     // What a part of an installation would print about its use is not true yet.
     let global = Global { quiet: global.quiet || !skip.is_empty(), ..global.clone() };
-    let given = &args.init;
-    let mut init = InitArgs {
-        bundle: given.bundle.with_stored(None),
-        own_image: given.own_image.clone(),
-        run: given.run.clone(),
-        dns: given.dns.clone(),
-        choice: given.choice.clone(),
-        consents: given.consents.clone(),
-        ..*given
-    };
+    let mut init = InitArgs { bundle: args.init.bundle.with_stored(None), ..args.init.clone() };
     init.choice.skip = skip;
     if namespace != OPERATOR_NAMESPACE {
         // By this the installer finds the record, and no other.
         init.bundle.set.push(format!("namespaces.operator={namespace}"));
     }
-    let run = move || cluster::run(ClusterCommand::Init(Box::new(init)), &global);
-    let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(run)?;
-    thread.join().map_err(|_| anyhow!("the installer crashed"))?
+    init.install(&global)?.print(args.output(), &global)
 }

@@ -29,7 +29,7 @@ use sha2::{Digest, Sha256};
 
 use super::{Rendered, is_own_secret};
 use crate::certificate::Mode;
-use crate::plan;
+use crate::{first_use, plan};
 pub use argocd::Argo;
 pub use checksum::{Integrity, integrity};
 pub use earlier::{Dropped, Earlier, RecipeError, kept_defaults};
@@ -90,8 +90,9 @@ pub fn files(
     earlier: impl Fn(&str) -> Option<String>,
     not_derived: &[&str],
 ) -> Vec<File> {
-    let exported = rendered.objects.iter().filter(|object| !is_own_secret(object));
+    let exported = rendered.objects.iter().filter(|object| !is_withheld(object));
     let mut objects: Vec<Object> = exported.map(keep::marked).collect();
+    objects.iter_mut().for_each(first_use::leave_replicas_out);
     if matches!(format, Format::Kustomize | Format::Flux(_)) {
         objects.iter_mut().for_each(flux::forbid_substitution);
     }
@@ -107,6 +108,11 @@ pub fn files(
     };
     files.push((NOTE.to_owned(), note::note(rendered, &groups, format, not_derived)));
     files.into_iter().map(checksum::add).collect()
+}
+
+/// Whether an object is an own Secret with data. One without has nothing to hide, and its operator expects to find it.
+fn is_withheld(object: &Object) -> bool {
+    is_own_secret(object) && object.body["data"].as_object().is_some_and(|data| !data.is_empty())
 }
 
 /// What to do by hand when this export replaces one of another layout. `earlier` reads a file of that one.
@@ -142,7 +148,7 @@ pub fn yours_to_make(rendered: &Rendered) -> Vec<(String, String)> {
         .expected
         .iter()
         .map(|value| (format!("{}/{}", value.namespace, value.name), format!("`{}`", value.key)));
-    let of_own_components = rendered.objects.iter().filter(|object| is_own_secret(object)).map(|secret| {
+    let of_own_components = rendered.objects.iter().filter(|object| is_withheld(object)).map(|secret| {
         let keys = secret.body["data"].as_object().into_iter().flat_map(|data| data.keys());
         let keys: Vec<String> = keys.map(|key| format!("`{key}`")).collect();
         (format!("{}/{}", secret.id.namespace.as_deref().unwrap_or_default(), secret.id.name), keys.join(", "))

@@ -5,6 +5,7 @@
 
 mod backup_access;
 mod conflicts;
+mod images;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +13,6 @@ use std::sync::Arc;
 use bko_base::fault::Fault;
 use bko_base::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
 use bko_base::object::{Live, Object, ObjectId};
-use bko_base::value::syntax::relocated;
 use serde_json::Value;
 
 use super::template::Renderer;
@@ -23,25 +23,20 @@ use crate::plan::{drop_placeholders, is_secret};
 use crate::profile::own::{COMPONENTS, OwnComponent, not_found};
 use crate::profile::pack::{Content, File, Manifest, Pack, documents};
 use crate::profile::{Profile, Values};
+pub(super) use images::Mover;
+pub use images::OwnImages;
 
 /// The label of every object of an own component. Its value is the component's name.
 pub const OWN_LABEL: &str = "bko-install/own-component";
-
-/// Where a pod's spec is in a Pod, a workload and a CronJob.
-const POD_SPECS: [&str; 3] = ["/spec", "/spec/template/spec", "/spec/jobTemplate/spec/template/spec"];
 
 /// Whether an object belongs to an own component.
 pub fn is_own(object: &Object) -> bool {
     Live(&object.body).label(OWN_LABEL).is_some()
 }
 
-/// Whether an object is a Secret of an own component. No export may contain it.
+/// Whether an object is a Secret of an own component.
 pub fn is_own_secret(object: &Object) -> bool {
     is_own(object) && is_secret(&object.body)
-}
-
-fn container_lists() -> impl Iterator<Item = String> {
-    POD_SPECS.into_iter().flat_map(|spec| [format!("{spec}/initContainers"), format!("{spec}/containers")])
 }
 
 /// Adds the objects of own components after ours of the same level. `pack` is parsed already.
@@ -50,6 +45,7 @@ pub(super) fn add(
     components: &[OwnComponent],
     pack: Option<&Pack>,
     values: &Values,
+    mover: &mut Mover<'_>,
     faults: &mut Vec<Fault>,
 ) {
     let mut read = Vec::new();
@@ -65,7 +61,7 @@ pub(super) fn add(
     for (component, mut objects) in read {
         for object in &mut objects {
             faults.extend(set_namespace(object, component, &scopes).err().map(|why| conflicts::fault(object, &why)));
-            move_images(object, values);
+            mover.move_found(component, object);
             drop_placeholders(&mut object.body);
         }
         let roles = backup_access::roles(rendered, &objects);
@@ -198,28 +194,4 @@ fn set_namespace(
     }
     object.id.namespace = namespace;
     Ok(())
-}
-
-/// Moves images to `images.registry`. As with our own images, one that the user has named with a value stays.
-fn move_images(object: &mut Object, values: &Values) {
-    let registry = values.get("images.registry").and_then(Value::as_str).unwrap_or_default();
-    if registry.is_empty() {
-        return;
-    }
-    let is_named = |image: &str| values.overrides().values().any(|value| value == image);
-    let body = Arc::make_mut(&mut object.body);
-    for list in container_lists() {
-        let containers = body.pointer_mut(&list).and_then(Value::as_array_mut).into_iter().flatten();
-        for image in containers.filter_map(|container| container.get_mut("image")) {
-            if let Some(moved) = image.as_str().filter(|it| !is_named(it)).map(|it| mirrored(it, registry)) {
-                *image = moved.into();
-            }
-        }
-    }
-}
-
-/// An image's name in a mirror. Docker Hub keeps `nginx` as `library/nginx`, and so does a copy of it.
-fn mirrored(image: &str, registry: &str) -> String {
-    let on_hub = ["docker.io/", "index.docker.io/"].iter().find_map(|host| image.strip_prefix(host)).unwrap_or(image);
-    if on_hub.contains('/') { relocated(image, registry) } else { relocated(&format!("library/{on_hub}"), registry) }
 }

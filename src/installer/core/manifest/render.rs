@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 
 use super::kinds::{self, Kind};
 use super::template::{RenderError, Renderer, Text};
-use super::{Declarations, GeneratedSecret, Rendered, check, own};
+use super::{Declarations, GeneratedSecret, OwnImages, Rendered, check, own};
 use crate::bundle::policy::{Policy, Probe};
 use crate::bundle::{Bundle, Component};
 use crate::certificate::{self, CertificateError, CertificateSpec, Layout, Mode};
@@ -40,12 +40,14 @@ pub fn render_with_copy(
     let additions = &profile.additions;
     let mut faults = additions.missing.clone();
     let pack = additions.pack.as_ref().map(|pack| pack.parsed(&mut faults));
-    own::add(&mut rendered, &additions.components, pack.as_ref(), values, &mut faults);
+    let mut mover = own::Mover::new(values);
+    own::add(&mut rendered, &additions.components, pack.as_ref(), values, &mut mover, &mut faults);
     // A patch for an object that could not be read would only add a misleading fault.
     if faults.is_empty() {
         faults = additions.customizations.apply(&mut rendered.objects);
     }
     own::leave_out_of_drill(&mut rendered, values);
+    mover.finish(&mut rendered, &additions.components, &mut faults);
     let copy = pack.map(|pack| pack.into_storable_text(&mut faults)).or_else(|| additions.plain_text.clone());
     unless(faults, (rendered, copy))
 }
@@ -89,6 +91,7 @@ fn render_built_in(bundle: &Bundle, profile: &Profile, values: &Values) -> Resul
         generated,
         expected,
         policies,
+        own_images: OwnImages::default(),
     };
     for (family, needed) in &bundle.needs {
         if rendered.families.contains(*family) && !rendered.families.contains(*needed) {

@@ -159,6 +159,7 @@ mod tests {
             generated: Vec::new(),
             expected: Vec::new(),
             policies: std::collections::BTreeMap::new(),
+            own_images: crate::manifest::OwnImages::default(),
         }
     }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::pods::DryRunPod;
 use crate::bundle::Bundle;
-use crate::manifest::Rendered;
+use crate::manifest::{Rendered, is_own};
 use crate::profile::Values;
 
 /// An image, and whose it is.
@@ -43,8 +43,11 @@ struct Users(BTreeMap<String, Vec<String>>);
 impl Users {
     fn of_pods(rendered: &Rendered, pods: Vec<DryRunPod>) -> Self {
         let mut users = Self::default();
-        for object in &rendered.objects {
+        for object in rendered.objects.iter().filter(|object| !is_own(object)) {
             users.add_containers(&object.body, &object.id.to_string());
+        }
+        for (image, user) in &rendered.own_images.used {
+            users.add(image, user);
         }
         for pod in pods {
             users.add_containers(&pod.pod, &pod.what);

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::MIRROR_ALL;
 use super::values::{Kept, Layers, Source, Values};
 use crate::bundle::{Bundle, Component};
 use crate::plan::SafeDefault;
@@ -48,7 +49,8 @@ impl Layers<'_> {
             let Some(spec) = bundle.values.get(name).map(|declared| &declared.spec) else { continue };
             let Ok(value) = spec.accept(raw) else { continue };
             if value != spec.default {
-                let has_changed = bundle.components.values().any(|it| it.earlier_defaults.contains_key(name));
+                let has_changed =
+                    name == MIRROR_ALL || bundle.components.values().any(|it| it.earlier_defaults.contains_key(name));
                 let source = if has_changed { Source::EarlierDefault } else { Source::Cluster };
                 self.assign(name, value.clone(), source, Kept::No);
             }

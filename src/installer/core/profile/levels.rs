@@ -111,8 +111,9 @@ impl Reader<'_> {
         });
         let asked = link.fault(&["extends"], "");
         let of_bases: Vec<String> = last_mentions(bases).map(|base| self.base(base, &asked)).collect();
-        let only_combines = link.map.len() == 1 && bases.len() > 1;
-        let description = if only_combines { of_bases.join(" + ") } else { link.description(self.faults) };
+        // Without bases it is required, so that an empty file is not taken for a profile that installs nothing.
+        let is_inherited = !bases.is_empty() && !link.map.contains_key("description");
+        let description = if is_inherited { of_bases.join(" + ") } else { link.description(self.faults) };
         self.links.push(Link { name: name.map(str::to_owned), description: description.clone(), ..link });
         description
     }

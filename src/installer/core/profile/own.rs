@@ -7,6 +7,7 @@ use bko_base::names::dns_label;
 use bko_base::object::Runlevel;
 use bko_base::readiness::{self, Declared};
 use bko_base::value::ValueSpec;
+use bko_base::value::syntax::{self, ImageProblem};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -17,6 +18,13 @@ use crate::plan::{FieldPolicy, Loss};
 
 /// The profile's key for own components, and the group of their values.
 pub(crate) const COMPONENTS: &str = "components";
+
+/// The value that moves the images of own components wherever they are named. Earlier releases moved only those of
+/// containers, so a mirror of that time may lack the others. It exists only in a profile with own components.
+pub const MIRROR_ALL: &str = "components.mirrorAllImages";
+
+/// Most entries of a component's `images`, and of its `notImages`.
+const MAX_IMAGES: usize = 500;
 
 /// The additions of all profiles of a chain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +67,12 @@ pub(crate) struct Declaration {
     pub(crate) conflicts: Vec<FieldPolicy>,
     #[serde(default)]
     pub(crate) recreate: Loss,
+    /// Images that the manifests do not name, or name in a way that leaves doubt.
+    #[serde(default)]
+    pub(crate) images: Vec<String>,
+    /// Texts that only look like images.
+    #[serde(default)]
+    pub(crate) not_images: Vec<String>,
 }
 
 impl OwnComponent {
@@ -80,7 +94,7 @@ impl OwnComponent {
     }
 
     fn problems(&self) -> Vec<String> {
-        let Declaration { name, namespace, readiness, conflicts, recreate, .. } = &self.declared;
+        let Declaration { name, namespace, readiness, conflicts, recreate, images, not_images, .. } = &self.declared;
         let names = [Some(name), namespace.as_ref()].into_iter().flatten();
         let mut problems: Vec<String> = names.filter_map(|name| Some(dns_label(name).err()?.to_string())).collect();
         let policy = DeclaredPolicy { conflicts: conflicts.clone(), recreate: *recreate, ..DeclaredPolicy::default() };
@@ -88,6 +102,17 @@ impl OwnComponent {
         for Declared { group, kind, ready, failed, .. } in readiness {
             if readiness::has_rule(group, kind) && !(ready.is_empty() && failed.is_empty()) {
                 problems.push(format!("readiness: a {kind} is awaited by a built-in rule, so remove its conditions"));
+            }
+        }
+        if images.len().max(not_images.len()) > MAX_IMAGES {
+            problems.push(format!("images and notImages may have at most {MAX_IMAGES} entries each"));
+            return problems;
+        }
+        for image in images {
+            if syntax::image(image) == Err(ImageProblem::Malformed) {
+                problems.push(format!("images: {image:?} is not an image reference"));
+            } else if not_images.contains(image) {
+                problems.push(format!("{image:?} is in both images and notImages"));
             }
         }
         problems
@@ -158,6 +183,15 @@ impl Additions {
 /// The message for a path of a profile that does not exist.
 pub(crate) fn not_found(path: &str) -> String {
     format!("\"{path}\" does not exist; a path is relative to the profile's file")
+}
+
+/// The declaration of [`MIRROR_ALL`].
+pub(super) fn mirror_all_spec() -> Result<ValueSpec, String> {
+    let description =
+        "Whether images.registry also applies to the images that own components name outside of containers";
+    let fields: [(&str, Value); 3] =
+        [("type", "bool".into()), ("default", true.into()), ("description", description.into())];
+    value_spec("mirrorAllImages", &fields.into_iter().collect())
 }
 
 /// A value is declared by its default alone, or by a mapping with `type` and `default`.

@@ -62,6 +62,7 @@ impl Layers<'_> {
                 drafts.remove(&name);
                 self.reset(&name);
             }
+            self.warn_of_kept_limit(name, &place);
         } else {
             let spec = &self.bundle.values.get(name).ok_or_else(|| self.unknown(name))?.spec;
             let value = either(text, |text, unescape| whole(spec, text, unescape));

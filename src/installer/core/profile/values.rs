@@ -2,6 +2,7 @@
 //! values files < `--set` < `--image`.
 
 mod mirror;
+mod null;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -91,6 +92,8 @@ pub struct Values {
     pub(super) remembered: BTreeMap<String, Value>,
     pub(super) forgotten: Vec<String>,
     pub(super) warnings: Vec<Fault>,
+    /// The images that have moved to the mirror: the name of the value, and the image as it was.
+    moved: Vec<(String, String)>,
 }
 
 impl Values {
@@ -193,6 +196,7 @@ impl<'a> Layers<'a> {
             remembered: BTreeMap::new(),
             forgotten: Vec::new(),
             warnings: Vec::new(),
+            moved: Vec::new(),
         };
         Self {
             bundle,
@@ -299,11 +303,7 @@ impl<'a> Layers<'a> {
                     self.faults.push(Fault::at(reading.place, line, message));
                 }
                 Some(_) if raw.is_null() && !reading.given.contains_key(&name) => {
-                    if self.values.overrides.contains_key(&name) {
-                        let message = format!("value \"{name}\" is blank or null, so its earlier contents are dropped");
-                        self.values.warnings.push(Fault::at(reading.place, line, message));
-                    }
-                    self.reset(&name);
+                    self.null_in_file(&name, reading.place, line, reading.kept);
                     reading.given.insert(name, line);
                 }
                 Some(entry) => match entry.spec.accept(&without_null_entries(&entry.spec, raw)) {
@@ -337,8 +337,14 @@ impl<'a> Layers<'a> {
                     Value::Object(inner) if self.members(&name).next().is_some() => {
                         self.group(reading, &name, &at, inner);
                     }
-                    // All its lines are comments.
-                    Value::Null if self.members(&name).next().is_some() => {}
+                    Value::Null if self.members(&name).next().is_some() => {
+                        // In a profile it has never had an effect, and the cluster keeps that text.
+                        for amount in self.amounts_of(&name) {
+                            if reading.kept == Kept::Yes && !reading.given.contains_key(&amount) {
+                                self.null_in_file(&amount, reading.place, line, reading.kept);
+                            }
+                        }
+                    }
                     // A place for anchors, as in Compose files.
                     _ if name.starts_with("x-") => {}
                     _ if self.warn_if_retired(&name, &Fault::at(reading.place, line, "")) => {}

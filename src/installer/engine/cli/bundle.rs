@@ -8,7 +8,7 @@ mod stored;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use bko_base::fault::Faults;
+use bko_base::fault::{Fault, Faults};
 use bko_core::bundle::Bundle;
 use bko_core::family;
 use bko_core::manifest::{self, Rendered};
@@ -104,7 +104,7 @@ impl BundleArgs {
         default_image: &str,
     ) -> Result<(Profile, Values), Failure> {
         let (profile, values) = self.resolve_quietly(global, recorded, default_image)?;
-        values.warnings().iter().for_each(|warning| report::message(global, &format!("warning: {warning}")));
+        warn(global, values.warnings());
         Ok((profile, values))
     }
 
@@ -138,6 +138,10 @@ impl BundleArgs {
         mut recorded: Recorded,
         default_image: &str,
     ) -> Result<(Profile, Values), Failure> {
+        // This release records that default for every profile file, so a record without it is of an earlier one.
+        if recorded.profile.as_deref().is_some_and(|name| files::profile_files(name).next().is_some()) {
+            recorded.defaults.entry(profile::MIRROR_ALL.to_owned()).or_insert(Value::Bool(false));
+        }
         let installed = self.installed(bundle, &recorded, default_image);
         if self.reset_values {
             // Other namespaces would be another installation, and without the repository its nodes have no image.
@@ -272,6 +276,11 @@ impl BundleArgs {
 /// Hides the options that forget values, in a command that remembers none.
 pub(crate) fn without_record(arg: clap::Arg) -> clap::Arg {
     if matches!(arg.get_id().as_str(), "unset" | "reset_values") { arg.hide(true) } else { arg }
+}
+
+/// Prints warnings about a profile or its values.
+pub(crate) fn warn(global: &Global, warnings: &[Fault]) {
+    warnings.iter().for_each(|warning| report::message(global, &format!("warning: {warning}")));
 }
 
 /// The embedded bundle.

@@ -48,6 +48,11 @@ impl Platform {
         self.extensions.iter().filter(|extension| extension.family.is_on(rendered))
     }
 
+    /// The risks that the families see in these values.
+    pub fn notices(&self, values: &Values) -> Vec<String> {
+        self.extensions.iter().filter_map(|extension| (extension.notice)(values)).collect()
+    }
+
     /// The embedded components and profiles, parsed once.
     ///
     /// # Errors
@@ -77,6 +82,9 @@ pub struct Extension {
     pub health: for<'a> fn(&'a Cluster, &'a Rendered) -> Health<'a>,
     /// What `cluster init` prints about it at the end.
     pub next_steps: for<'a> fn(&'a Cluster, &'a Rendered, &'a Values) -> LocalBoxFuture<'a, NextSteps>,
+    /// A risk that `cluster init`, `cluster status` and `export` name. It is also asked for an installation without the
+    /// family.
+    pub notice: fn(&Values) -> Option<String>,
 }
 
 impl Extension {
@@ -90,6 +98,7 @@ impl Extension {
             preflight: None,
             health: |_, _| Box::pin(async { Ok(Vec::new()) }),
             next_steps: |_, _, _| Box::pin(async { NextSteps::default() }),
+            notice: |_| None,
         }
     }
 }

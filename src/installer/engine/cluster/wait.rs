@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bko_base::object::ObjectId;
 use bko_base::readiness::{self, Declared, FailingPod, State, Why};
+use bko_core::first_use;
 use bko_core::plan::Change;
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -210,8 +211,7 @@ async fn serve(cluster: &Cluster, kind: &ObjectId) -> Result<(), RequestError> {
 async fn one(cluster: &Cluster, applied: &Applied, declared: Option<&Declared>) -> Result<(), WaitError> {
     let mut follow = follow::Follow::new(cluster, applied, declared.cloned()).await?;
     let optional = is_optional(declared, &applied.id);
-    if let Some(why) = deferred(cluster, &applied.id).await? {
-        cluster.report(Event::Warning { message: format!("{}: {why}", applied.id) });
+    if is_deferred(cluster, &applied.id).await? {
         return Ok(());
     }
     let within = |time: Duration| (super::request::now() + time).min(cluster.limits.deadline);
@@ -257,21 +257,28 @@ async fn one(cluster: &Cluster, applied: &Applied, declared: Option<&Declared>) 
     }
 }
 
-/// Why a claim is not bound now, and need not be: its class waits for a pod.
-async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, RequestError> {
+/// Whether a claim is not bound now, and need not be: its class waits for a pod, or its workload for its first use.
+async fn is_deferred(cluster: &Cluster, id: &ObjectId) -> Result<bool, RequestError> {
     if !id.group.is_empty() || id.kind != "PersistentVolumeClaim" {
-        return Ok(None);
+        return Ok(false);
     }
-    let Some(claim) = cluster.get(id).await? else { return Ok(None) };
+    let Some(claim) = cluster.get(id).await? else { return Ok(false) };
+    if first_use::is_unused_claim(&claim) {
+        return Ok(true);
+    }
     let bound = claim.pointer("/status/phase").and_then(|phase| phase.as_str()) == Some("Bound");
     let Some(name) = claim.pointer("/spec/storageClassName").and_then(|name| name.as_str()).filter(|_| !bound) else {
-        return Ok(None);
+        return Ok(false);
     };
     let class = ObjectId::new("storage.k8s.io", "v1", "StorageClass", None, name);
     // Who may not look at classes waits as for any other.
     let class = cluster.get(&class).await.ok().flatten();
     let waits = class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer");
-    Ok(waits.then(|| format!("is bound when a pod uses it (StorageClass \"{name}\"), and is not waited for")))
+    if waits {
+        let message = format!("{id}: is bound when a pod uses it (StorageClass \"{name}\"), and is not waited for");
+        cluster.report(Event::Warning { message });
+    }
+    Ok(waits)
 }
 
 /// What is waited for; nothing when it is ready, and when waiting is of no use.

@@ -52,7 +52,12 @@ fn shares_network(node: &Value) -> bool {
 
 /// The ports of a table of sockets on which somebody listens to other machines.
 fn listening(table: &str) -> Vec<u16> {
-    let port = |line: &str| {
+    listeners(table).map(|(port, _)| port).collect()
+}
+
+/// The same, each with the inode of its socket.
+pub(crate) fn listeners(table: &str) -> impl Iterator<Item = (u16, &str)> {
+    table.lines().filter_map(|line| {
         let mut fields = line.split_whitespace();
         let ((address, port), state) = (fields.nth(1)?.split_once(':')?, fields.nth(1)?);
         // Each word of an address is in the machine's order of bytes.
@@ -60,9 +65,9 @@ fn listening(table: &str) -> Vec<u16> {
         let bytes = (0..address.len()).step_by(8).map(word).collect::<Option<Vec<_>>>()?.concat();
         let four = <[u8; 4]>::try_from(bytes.as_slice()).map(IpAddr::from);
         let address = four.or_else(|_| <[u8; 16]>::try_from(bytes.as_slice()).map(IpAddr::from)).ok()?;
-        u16::from_str_radix(port, 16).ok().filter(|_| state == "0A" && !address.to_canonical().is_loopback())
-    };
-    table.lines().filter_map(port).collect()
+        let is_reached = state == "0A" && !address.to_canonical().is_loopback();
+        Some((u16::from_str_radix(port, 16).ok().filter(|_| is_reached)?, fields.nth(5).unwrap_or_default()))
+    })
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use crate::cli::screen::TerminalArgs;
 use crate::cli::{Examples as _, Global, OutputArgs, block_on, report, session};
 use crate::cluster::{Cluster, Reporter, lock};
 pub use image::bundled::{AirGap, show_flags};
-pub use init::InitArgs;
+pub use init::{InitArgs, Installed};
 use view::Live;
 
 /// Install, plan, check and inspect the platform in a cluster.

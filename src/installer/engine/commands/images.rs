@@ -8,7 +8,7 @@ use bko_core::preflight::images::{self, Image};
 use bko_core::profile::{IMAGE, Source, Values};
 use clap::{Args, Subcommand};
 
-use crate::cli::bundle::{BundleArgs, Recorded};
+use crate::cli::bundle::{BundleArgs, Recorded, warn};
 use crate::cli::exit::Failure;
 use crate::cli::{Global, Output, OutputArgs, report};
 
@@ -39,6 +39,7 @@ pub fn run(command: ImagesCommand, global: &Global) -> Result<(), Failure> {
     let ImagesCommand::List(ListArgs { bundle, output }) = command;
     let (profile, values) = bundle.resolve(global, Recorded::default(), &bundle.default_image()?)?;
     let rendered = bundle.render(global, &profile, &values)?;
+    warn(global, &rendered.own_images.warnings);
     let pods = family::requirements(&global.platform.families(), &rendered).pods;
     let listed = images::all(bundle.bundle(global)?, &values, &rendered, pods);
     match output.output {

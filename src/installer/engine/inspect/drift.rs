@@ -6,7 +6,7 @@
 use bko_base::names::INSTALLER_MANAGER;
 use bko_base::object::Object;
 use bko_base::quantity::Quantity;
-use bko_core::plan;
+use bko_core::{first_use, plan};
 use serde_json::{Map, Value};
 
 use super::view::Drift;
@@ -19,7 +19,9 @@ const SHARED: [&str; 7] =
 const CLOSED: [&str; 5] = ["selector", "podSelector", "namespaceSelector", "nodeSelector", "matchLabels"];
 
 pub(super) fn of(object: &Object, live: &Value, is_exported: bool) -> Option<Drift> {
-    let changes = plan::difference(live, &overlaid(("", ""), live, &object.body));
+    let mut installed = object.clone();
+    first_use::leave_replicas_out(&mut installed);
+    let changes = plan::difference(live, &overlaid(("", ""), live, &installed.body));
     // Whatever applies an export may rewrite labels.
     let paths = changes.into_iter().map(|change| change.path);
     let mut fields = Vec::from_iter(paths.filter(|path| !(is_exported && path.starts_with(".metadata."))));
@@ -143,6 +145,16 @@ mod tests {
             {"manager": "controller", "subresource": "status", "time": "2030-01-04T00:00:00Z"},
         ]);
         live
+    }
+
+    #[test]
+    fn a_workload_that_its_first_use_has_started_is_no_drift() {
+        let (mut object, mut live) = (object(), live());
+        live["spec"]["replicas"] = 1.into();
+        assert_eq!(of(&object, &live, false).unwrap().fields, [".spec.replicas"]);
+        live["metadata"]["annotations"] = json!({first_use::ANNOTATION: "true"});
+        std::sync::Arc::make_mut(&mut object.body)["metadata"]["annotations"] = live["metadata"]["annotations"].clone();
+        assert!(of(&object, &live, false).is_none());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bko_base::json::from_value;
 use bko_base::object::{Object, ObjectId};
 use bko_base::quantity::Quantity;
+use bko_core::first_use;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node as ClusterNode, PersistentVolumeClaim, Pod};
@@ -157,13 +158,14 @@ fn leader(lease: Lease, now: Timestamp) -> Leader {
 }
 
 fn count(all: &mut BTreeMap<(String, String), Volumes>, claim: PersistentVolumeClaim) {
+    let may_be_unused = claim.annotations().contains_key(first_use::ANNOTATION);
     let namespace = claim.metadata.namespace.unwrap_or_default();
     let storage_class = claim.spec.and_then(|spec| spec.storage_class_name).unwrap_or_default();
     let status = claim.status.unwrap_or_default();
     let key = (namespace.clone(), storage_class.clone());
     let sum = all.entry(key).or_insert(Volumes { namespace, storage_class, ..Volumes::default() });
     sum.claims += 1;
-    sum.pending += usize::from(status.phase.as_deref() == Some("Pending"));
+    sum.pending += usize::from(status.phase.as_deref() == Some("Pending") && !may_be_unused);
     sum.lost += usize::from(status.phase.as_deref() == Some("Lost"));
     sum.capacity = sum.capacity.saturating_add(bytes(&status.capacity.unwrap_or_default(), "storage"));
 }

@@ -40,7 +40,7 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
         }
         desired.objects.push(object);
     }
-    desired.objects.extend(generated(&declared.generated, &live)?);
+    desired.objects.extend(generated_and_derived(cluster, &declared.generated, &live)?);
     desired.objects.iter_mut().for_each(|object| plan::drop_placeholders(&mut object.body));
     Ok(desired)
 }
@@ -93,6 +93,19 @@ pub(super) fn generated(wanted: &[GeneratedSecret], live: &LiveSecrets) -> Resul
         Arc::make_mut(&mut object.body)["data"][&value.key] = STANDARD.encode(bytes).into();
     }
     Ok(objects.into_values().collect())
+}
+
+/// The same, with the values that the families compute from others.
+pub(super) fn generated_and_derived(
+    cluster: &Cluster,
+    wanted: &[GeneratedSecret],
+    live: &LiveSecrets,
+) -> Result<Vec<Object>, InstallError> {
+    let mut objects = generated(wanted, live)?;
+    for family in cluster.families() {
+        (family.derive_secrets)(&mut objects);
+    }
+    Ok(objects)
 }
 
 fn empty_secret(value: &GeneratedSecret) -> Object {

@@ -6,11 +6,15 @@
 mod decide;
 mod follow;
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use bko_base::error::{Failure, failed};
+use bko_base::network::ranges;
 use bko_core::entry_point::{Addresses, EntryPoint};
+use bko_dns::{Answer, Resolver};
 
 use super::clock::clock;
 use crate::cluster::{Cluster, Phase, RequestError};
@@ -79,5 +83,66 @@ async fn follow(cluster: &Cluster, followers: &mut [Follower<'_>]) -> Result<(),
         // Also the records that nothing waits for, so that all are made in one go.
         followers.iter_mut().for_each(|follower| follower.tell(cluster));
         tokio::time::sleep((began.elapsed() / 10).clamp(PAUSE.0, PAUSE.1)).await;
+    }
+}
+
+/// Asks DNS once, before there is a cluster, whether all names below `domain` lead to a server with these addresses.
+pub(crate) async fn require_wildcard(
+    domain: &str,
+    ips: BTreeSet<IpAddr>,
+    servers: &[SocketAddr],
+) -> Result<(), Failure> {
+    let asked = format!("{}.{domain}", follow::fresh_label());
+    let answer = async { Resolver::new(servers)?.resolve(&asked).await }.await.map_err(|error| {
+        let error = error.to_string().replace(&asked, &format!("*.{domain}"));
+        failed(error).hint("ask another server with --dns-server; --wait-dns=false skips this check")
+    })?;
+    judge_wildcard(&format!("*.{domain}"), &answer, &Addresses { ips, ..Addresses::default() })
+}
+
+fn judge_wildcard(name: &str, answer: &Answer, server: &Addresses) -> Result<(), Failure> {
+    let Some(fault) = decide::dns(name, answer, server, &BTreeSet::new()) else { return Ok(()) };
+    let is_private = |ip: &IpAddr| ranges::contain(ranges::PRIVATE, *ip);
+    let hint = match server.records(name).first() {
+        _ if fault.is_surplus => "change the DNS records; this k3s serves only IPv4".to_owned(),
+        Some(record) if !server.ips.iter().all(is_private) => format!("create the record `{record}`, and no other"),
+        // A server behind a cloud's address translation knows only its private address.
+        record => {
+            let public = answer.addresses.iter().find(|ip| ip.is_ipv4() && !is_private(ip));
+            let public = public.map_or_else(|| "ADDRESS".to_owned(), IpAddr::to_string);
+            let private = record.map(|record| format!("; in a private network, create the record `{record}`"));
+            format!(
+                "this server sees no public address of its own: if {public} is its public address and the record names \
+                 that, pass `--set edge.publicAddress={public}`{}",
+                private.unwrap_or_default()
+            )
+        }
+    };
+    Err(failed(fault.message).hint(format!("{hint}; behind a CDN, pass --wait-dns=false")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fault(own: &str, records: &[&str]) -> Option<String> {
+        let answer = Answer { aliases: Vec::new(), addresses: records.iter().map(|ip| ip.parse().unwrap()).collect() };
+        let server = Addresses { ips: BTreeSet::from([own.parse().unwrap()]), ..Addresses::default() };
+        judge_wildcard("*.a.test", &answer, &server).err().map(|failure| failure.into_problem().line())
+    }
+
+    #[test]
+    fn a_wrong_wildcard_record_is_named_with_its_fix() {
+        assert_eq!(fault("203.0.113.7", &["203.0.113.7"]), None);
+        assert_eq!(fault("10.0.0.5", &["10.0.0.5"]), None);
+        for (own, records, words) in [
+            ("203.0.113.7", &[][..], "has no record; hint: create the record `*.a.test. A 203.0.113.7`"),
+            ("203.0.113.7", &["203.0.113.8"], "resolves to 203.0.113.8; hint: create the record"),
+            ("203.0.113.7", &["203.0.113.7", "2001:db8::1"], "remove AAAA 2001:db8::1"),
+            ("10.0.0.5", &["203.0.113.7"], "pass `--set edge.publicAddress=203.0.113.7`"),
+        ] {
+            let fault = fault(own, records).unwrap();
+            assert!(fault.contains(words), "{fault}");
+        }
     }
 }

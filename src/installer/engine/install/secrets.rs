@@ -120,7 +120,7 @@ fn steps(
             });
         }
     }
-    for object in desired::generated(&declared.generated, live)? {
+    for object in desired::generated_and_derived(cluster, &declared.generated, live)? {
         let there = live.contains_key(&(object.id.namespace.clone().unwrap_or_default(), object.id.name.clone()));
         let decision = if there { "keep" } else { "make: there is no such Secret" };
         steps.push(Step { name: object.id.name.clone(), decision: decision.to_owned(), object });

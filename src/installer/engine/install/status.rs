@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bko_base::object::{Object, ObjectId, Runlevel};
 use bko_base::readiness::{self, Pin, State};
+use bko_core::first_use;
 use bko_core::manifest::is_own_secret;
 use bko_core::plan::{self, Action, Change, Consent, Observation, Observations, Progress, Pruned, Record};
 use futures::{StreamExt as _, stream};
@@ -165,6 +166,9 @@ pub(crate) async fn pending(
     live: Option<&Value>,
     policies: &Policies,
 ) -> Option<ObjectStatus> {
+    if live.is_some_and(first_use::is_unused_claim) {
+        return None;
+    }
     let declared = wait::declared(policies, &object.component, &object.id);
     let (State::Pending(mut why) | State::Failed(mut why)) =
         readiness::assess(live, &Pin::default(), declared, readiness::Around::default())

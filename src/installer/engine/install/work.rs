@@ -90,7 +90,11 @@ pub(super) async fn guard_removal(
 /// Why this object stays, if it is a family's key to data that outlives the installation.
 pub(super) fn kept_key(cluster: &Cluster, id: &ObjectId) -> Option<String> {
     let mut keys = cluster.families().iter().flat_map(|family| family.kept_keys);
-    keys.find(|key| *id == ObjectId::core("Secret", Some(key.namespace), key.name)).map(|key| key.why.to_owned())
+    let found = keys.find(|key| {
+        let namespace = if key.namespace.is_empty() { id.namespace.as_deref() } else { Some(key.namespace) };
+        *id == ObjectId::core("Secret", namespace, key.name)
+    });
+    found.map(|key| key.why.to_owned())
 }
 
 /// Why a prune leaves this object: it is a kept key, or a family's namespace of data or a Secret there while data is left.

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::config::Config;
 use super::files::Files;
+use super::memory::Memory;
 use super::plan::TIMER;
 use super::sysctls;
 
@@ -37,9 +38,11 @@ fn amount(value: &Value) -> Option<u64> {
 /// Whether the only node is large enough. The kernel and the file system take a part of the advertised size.
 pub(crate) fn server_size(node: &Value) -> Finding {
     let below = |resource: &str, least: u64| amount(&node["status"]["capacity"][resource]).filter(|has| *has < least);
+    let memory = amount(&node["status"]["capacity"]["memory"]);
+    let small_memory = memory.filter(|bytes| !Memory { total_mib: u128::from(bytes >> 20) }.is_enough());
     let lacks = [
         below("cpu", 2).map(|count| format!("{count} CPU")),
-        below("memory", 3400 << 20).map(|bytes| format!("{} of memory", size(bytes))),
+        small_memory.map(|bytes| format!("{} of memory", size(bytes))),
         below("ephemeral-storage", 32 << 30).map(|bytes| format!("{} of disk", size(bytes))),
     ];
     let lacks: Vec<String> = lacks.into_iter().flatten().collect();
@@ -47,7 +50,7 @@ pub(crate) fn server_size(node: &Value) -> Finding {
     if lacks.is_empty() {
         return SIZE.ok(format!("node {name} is large enough"));
     }
-    let hint = "give the server 2 CPUs, 4 GiB of memory and 40 GB of disk";
+    let hint = "give the server 2 CPUs, 2 GiB of memory and 40 GB of disk";
     SIZE.warn(format!("node {name} has only {}", lacks.join(" and ")), hint)
 }
 
@@ -175,6 +178,7 @@ XPvLxaWz+hLZ/pGqUUJmLuDh1QI=
     #[test]
     fn the_advertised_size_is_enough_and_a_smaller_server_is_told_what_it_lacks() {
         assert_warns(&[server_size(&node("2", "3820000Ki", "38000000Ki"))], &[]);
+        assert_warns(&[server_size(&node("2", "1960000Ki", "38000000Ki"))], &[]);
         let lacks = "node \"box\" has only 1 CPU and 1.5 GiB of memory and 7.5 GiB of disk";
         assert_warns(&[server_size(&node("1", "1536Mi", "7680Mi"))], &[lacks]);
     }

@@ -55,6 +55,15 @@ impl Config {
         if wants_agent && service.role() == Some("server") {
             return Err(usage(format!("service \"{}\" runs a k3s server", service.name)).hint("omit --agent"));
         }
+        Self::of(files, service, wants_agent)
+    }
+
+    /// The configuration of a server whose service is missing or half written.
+    pub(super) fn without_service(files: &Files) -> Result<Self, Failure> {
+        Self::of(files, Service { name: "k3s".to_owned(), ..Service::default() }, false)
+    }
+
+    fn of(files: &Files, service: Service, wants_agent: bool) -> Result<Self, Failure> {
         let variable = |name: &str| service.environment.get(name).filter(|value| !value.is_empty()).cloned();
         let file = variable("K3S_CONFIG_FILE")
             .or_else(|| service.flag(&["config", "c"]).into_iter().next())

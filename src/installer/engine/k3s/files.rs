@@ -23,7 +23,7 @@ impl Files {
         Self { root: root.into() }
     }
 
-    fn locate(&self, path: &str) -> PathBuf {
+    pub(super) fn locate(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
 

@@ -2,22 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use bko_base::error::{Failure, failed};
+use bko_base::error::Failure;
 use serde::Serialize;
 
 use super::config::{Config, KUBELET_DEFAULTS};
 use super::files::{Files, HEADER};
+use super::installer::VERSION;
+use super::memory::Memory;
 use super::{programs, sysctls};
 
 /// The name must not begin with `k3s`: k3s's uninstaller takes such a service for a second k3s, and stops.
 pub(crate) const TIMER: &str = "bko-restart-k3s.timer";
 const RESTART_SERVICE: &str = "bko-restart-k3s.service";
-
-/// The channel is the newest version of Kubernetes that the tests run.
-const INSTALL_K3S: &str = "curl -sfL https://get.k3s.io | INSTALL_K3S_CHANNEL=v1.36 sh -";
-
-/// Kubernetes holds about 600 MiB that the kernel cannot reclaim, and the rest is for the operating system.
-const RESERVED_MIB: u128 = 768;
 
 /// Unused images must go before caches are pruned, which begins when 75% of the disk is used.
 const IMAGE_THRESHOLDS: &str = "imageGCHighThresholdPercent: 65\nimageGCLowThresholdPercent: 55\n";
@@ -88,7 +84,8 @@ impl Plan {
         }
         if !config.is_installed && version.is_none() {
             let role = if config.is_agent { " as an agent, with K3S_URL and K3S_TOKEN set" } else { "" };
-            plan.next.push(format!("install k3s{role}: {INSTALL_K3S}"));
+            plan.next
+                .push(format!("install k3s{role}: curl -sfL https://get.k3s.io | INSTALL_K3S_VERSION={VERSION} sh -"));
         } else if needs_restart && may_restart && config.is_installed && files.has_systemd() {
             plan.systemctl.push(format!("try-restart {}.service", config.service));
         } else if needs_restart {
@@ -135,7 +132,8 @@ impl Plan {
         let reservation = if user.reserved_memory.is_some() {
             String::new()
         } else if user.flag_omits_memory {
-            self.next.push(format!("add memory={RESERVED_MIB}Mi to the kubelet-arg system-reserved, and restart k3s"));
+            let reserved = Memory::read(files)?.reserved_mib();
+            self.next.push(format!("add memory={reserved}Mi to the kubelet-arg system-reserved, and restart k3s"));
             String::new()
         } else {
             self.reservation(files, config, &path).await?
@@ -165,9 +163,8 @@ impl Plan {
 
     /// The lines that reserve memory. There are none if the restarted kubelet would then reject running pods.
     async fn reservation(&mut self, files: &Files, config: &Config, path: &str) -> Result<String, Failure> {
-        let total = total_mib(files)?;
-        // Rounded, because the total differs a little from boot to boot.
-        let reserved = RESERVED_MIB.min(total / 4 / 64 * 64);
+        let memory = Memory::read(files)?;
+        let (total, reserved) = (memory.total_mib, memory.reserved_mib());
         let lines = format!("systemReserved:\n  memory: {reserved}Mi\n");
         if !config.is_installed || files.read(path)?.is_some_and(|text| text.contains(&lines)) {
             return Ok(lines);
@@ -224,11 +221,4 @@ impl Plan {
         }
         Ok(())
     }
-}
-
-fn total_mib(files: &Files) -> Result<u128, Failure> {
-    let table = files.read("/proc/meminfo")?.unwrap_or_default();
-    let total = table.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
-    let kib = total.and_then(|number| number.parse::<u128>().ok());
-    kib.map(|kib| kib / 1024).ok_or_else(|| failed("\"/proc/meminfo\" has no MemTotal").hint("mount /proc"))
 }

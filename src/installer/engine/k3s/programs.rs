@@ -35,16 +35,22 @@ pub(crate) async fn is_enabled_and_active(unit: &str) -> bool {
     run("systemctl", &["is-enabled", unit]).await.is_ok() && run("systemctl", &["is-active", unit]).await.is_ok()
 }
 
+/// The version of an executable of k3s, such as `v1.36.8+k3s1`, if it runs.
+pub(crate) async fn version(executable: &str) -> Option<String> {
+    let printed = run(executable, &["--version"]).await.ok()?;
+    printed.split_whitespace().find(|word| word.starts_with("v1.")).map(str::to_owned)
+}
+
 /// The minor version of the installed k3s, such as 36.
 pub(crate) async fn minor_version() -> Option<u32> {
-    let printed = run("k3s", &["--version"]).await.ok()?;
-    printed.split_once("v1.")?.1.split('.').next()?.parse().ok()
+    version("k3s").await?.strip_prefix("v1.")?.split('.').next()?.parse().ok()
 }
 
 /// The bytes of memory that this node's pods request, if a k3s server runs here and answers.
 pub(crate) async fn requested_memory() -> Option<u128> {
-    let kubeconfig = "--kubeconfig=/etc/rancher/k3s/k3s.yaml";
-    let arguments = ["kubectl", kubeconfig, "--request-timeout=20s", "get", "nodes,pods", "-A", "--output=json"];
+    let kubeconfig = format!("--kubeconfig={}", super::server::KUBECONFIG);
+    let arguments =
+        ["kubectl", kubeconfig.as_str(), "--request-timeout=20s", "get", "nodes,pods", "-A", "--output=json"];
     let list: Value = serde_json::from_str(&run("k3s", &arguments).await.ok()?).ok()?;
     let items = list["items"].as_array()?;
     let (nodes, pods): (Vec<&Value>, Vec<&Value>) = items.iter().partition(|item| Live(item).kind() == Some("Node"));

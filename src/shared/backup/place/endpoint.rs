@@ -4,11 +4,13 @@ use std::net::IpAddr;
 
 use anyhow::ensure;
 use bko_base::error::{Problem, hinted};
-use bko_base::network::ranges;
+use bko_base::network::{Networks, ranges};
 use bko_base::printable;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use url::{Host, Url};
+
+const ON_THE_SERVER: &str = "an administrator can use such a bucket with `bko-install cluster backup-location`";
 
 /// How a bucket is reached. An empty text is the same as none.
 #[derive(Clone)]
@@ -101,16 +103,45 @@ fn is_metadata(address: IpAddr) -> bool {
     ranges::contain(ranges::METADATA, address)
 }
 
-/// Refuses a name that leads to a metadata service.
-pub(super) struct Guard;
+/// Which addresses a bucket may have. It is also the resolver, so only addresses that it has checked are dialled.
+#[derive(Clone)]
+pub(super) enum Guard {
+    /// All but those of metadata services.
+    NoMetadata,
+    /// Those of the internet, except these networks.
+    PublicOnly(Networks),
+}
+
+impl Guard {
+    /// `subject` begins the error's sentence.
+    fn check(&self, subject: &str, address: IpAddr) -> Result<(), Problem> {
+        match self {
+            _ if is_metadata(address) => Err(metadata_refusal(subject)),
+            Self::PublicOnly(closed) if !ranges::is_public(address) || closed.contains(address) => {
+                Err(hinted(format!("{subject} a private or in-cluster address"), ON_THE_SERVER))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// An address in a URL never reaches the resolver.
+    pub(super) fn check_url(&self, url: &Url) -> Result<(), Problem> {
+        if matches!(self, Self::PublicOnly(_)) && url.scheme() != "https" {
+            return Err(hinted("the S3 endpoint does not begin with https://", ON_THE_SERVER));
+        }
+        address(url).map_or(Ok(()), |address| self.check("the S3 endpoint is", address))
+    }
+}
 
 impl Resolve for Guard {
     fn resolve(&self, name: Name) -> Resolving {
+        let guard = self.clone();
         Box::pin(async move {
             let found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
-            if found.iter().any(|found| is_metadata(found.ip())) {
+            let subject = format!("{:?} resolves to", name.as_str());
+            if let Err(refusal) = found.iter().try_for_each(|found| guard.check(&subject, found.ip())) {
                 // Only the text of a failed connection is passed on.
-                return Err(metadata_refusal(&format!("{:?} resolves to", name.as_str())).line().into());
+                return Err(refusal.line().into());
             }
             Ok(Box::new(found.into_iter()) as Addrs)
         })
@@ -166,5 +197,16 @@ mod tests {
             assert!(server(&format!("http://{host}")).unwrap_err().to_string().contains("link-local"), "{host}");
         }
         assert!(server("http://192.0.2.1").is_ok());
+    }
+
+    /// Only text is judged here: there is no client.
+    #[test]
+    fn a_visitors_endpoint_needs_tls_and_an_address_outside_the_cluster() {
+        let public = Guard::PublicOnly("2600:1f00::/56".parse().unwrap());
+        let passes = |guard: &Guard, url: &str| guard.check_url(&Url::parse(url).unwrap()).is_ok();
+        for url in ["http://s3.example", "https://0x7f000001", "https://[::ffff:10.0.0.1]", "https://[2600:1f00::5]"] {
+            assert!(!passes(&public, url) && passes(&Guard::NoMetadata, url), "{url}");
+        }
+        assert!(passes(&public, "https://s3.example") && passes(&public, "https://[2600:1f01::5]"));
     }
 }

@@ -13,6 +13,7 @@ use tokio_util::io::ReaderStream;
 use super::mount::Mount;
 use super::{Listing, Object, name_taken};
 use crate::download::{CHUNK, Chunks};
+use crate::local::Space;
 
 pub(super) async fn list(folder: &Path) -> anyhow::Result<Listing> {
     let mut listing = Listing::default();
@@ -69,12 +70,17 @@ pub(super) async fn discard_drafts(folder: &Path, name: &str) -> anyhow::Result<
     Ok(())
 }
 
+type Measure = fn(&Path) -> std::io::Result<Space>;
+
 /// A file under a temporary name, which only its owner may read unless the folder is shared.
 pub(crate) struct Draft {
     file: File,
     temporary: Option<TempPath>,
     folder: PathBuf,
     name: String,
+    /// Present on the server's own disk, which it must not fill.
+    measure: Option<Measure>,
+    written: u64,
 }
 
 impl Draft {
@@ -84,10 +90,16 @@ impl Draft {
         if let Some(mount) = mount {
             mount.share(&path);
         }
-        Ok(Self { file: file.into(), temporary: Some(path), folder: folder.to_owned(), name: name.to_owned() })
+        let measure = mount.and_then(Mount::own_disk).map(|_| Space::of as Measure);
+        let (folder, name) = (folder.to_owned(), name.to_owned());
+        Ok(Self { file: file.into(), temporary: Some(path), folder, name, measure, written: 0 })
     }
 
     pub(super) async fn write(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
+        if let Some(measure) = self.measure {
+            measure(&self.folder)?.admit(self.written, bytes.len() as u64)?;
+        }
+        self.written += bytes.len() as u64;
         Ok(self.file.write_all(bytes).await?)
     }
 
@@ -107,5 +119,30 @@ impl Draft {
         #[cfg(unix)]
         File::open(&self.folder).await?.sync_all().await?;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::local::FOLDER;
+
+    #[tokio::test]
+    async fn only_a_draft_on_the_servers_own_disk_waits_for_space_and_it_leaves_no_file() {
+        let root = tempfile::tempdir().unwrap();
+        File::create(root.path().join(crate::MARKER)).await.unwrap();
+        let folder = root.path().join("dumps");
+        let draft = async |name: &str| {
+            let mount = Mount::new(root.path().into(), name);
+            Draft::create(&folder, "one.age", Some(&mount)).await.unwrap()
+        };
+        assert!(draft("/mnt/nas").await.measure.is_none());
+        let mut own = draft(FOLDER).await;
+        assert!(own.measure.is_some());
+        own.measure = Some(|_| Ok(Space { total: 100 << 30, free: 10 << 30 }));
+        own.write(&vec![0; 64 << 10]).await.unwrap();
+        assert!(own.write(b"x").await.unwrap_err().to_string().contains("waits for disk space"));
+        drop(own);
+        assert!(list(&folder).await.unwrap().objects.is_empty());
     }
 }

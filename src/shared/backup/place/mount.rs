@@ -7,6 +7,8 @@ use std::{fmt, fs};
 use anyhow::{Context as _, bail};
 use bko_base::error::hinted;
 
+use crate::local::FOLDER;
+
 /// The empty file by which an administrator says that a folder is the one for backups. It is gone with its disk.
 pub const MARKER: &str = "BKO-BACKUP";
 
@@ -42,6 +44,11 @@ pub fn is_unmounted(error: &anyhow::Error) -> bool {
 impl Mount {
     pub(super) fn new(root: PathBuf, name: &str) -> Self {
         Self { root, name: name.into() }
+    }
+
+    /// Its root, if it is the folder on the server's own disk.
+    pub(super) fn own_disk(&self) -> Option<&Path> {
+        (self.name == Path::new(FOLDER)).then_some(self.root.as_path())
     }
 
     pub(super) fn shown(&self, path: &Path) -> PathBuf {

@@ -97,13 +97,16 @@ impl<'a> Request<'a> {
 }
 
 impl Bucket {
-    pub(super) fn new(name: &str, settings: S3Settings) -> anyhow::Result<Self> {
+    pub(super) fn new(name: &str, settings: S3Settings, guard: Guard) -> anyhow::Result<Self> {
         let site = endpoint::locate(name, &settings)?;
+        guard.check_url(site.base_url())?;
         let tls = http_client::tls::config(&settings.ca_bundle)
             .context("cannot use the S3 server's certificate authorities")?;
         let is_local = endpoint::address(site.base_url()).is_some_and(|address| address.is_loopback());
-        let builder = http_client::builder(tls, if is_local { Proxy::Never } else { Proxy::FromEnvironment });
-        let client = builder.dns_resolver(Arc::new(Guard)).connect_timeout(Duration::from_secs(10)).build()?;
+        // A proxy would resolve the name itself, past the guard.
+        let is_direct = is_local || matches!(guard, Guard::PublicOnly(_));
+        let builder = http_client::builder(tls, if is_direct { Proxy::Never } else { Proxy::FromEnvironment });
+        let client = builder.dns_resolver(Arc::new(guard)).connect_timeout(Duration::from_secs(10)).build()?;
         let client = Arc::new(s3::Client::new(client, &settings.credentials, site.region()));
         Ok(Self { site, client, patience: Duration::ZERO, learned: Arc::default() })
     }

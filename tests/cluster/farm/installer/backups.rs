@@ -1,6 +1,8 @@
 //! `cluster backup`, `backups` and `restore` with the farm and delivery, a real S3 server, and Debian's age and tar.
 
+mod moving;
 mod own_components;
+mod own_key;
 mod ownership;
 
 use std::sync::Mutex;
@@ -10,7 +12,9 @@ use base64::engine::general_purpose::STANDARD;
 use bko_testkit::process;
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
 
+pub(crate) use self::moving::backups_move_only_to_a_location_that_passes_its_test;
 pub(crate) use self::own_components::an_own_component_is_restored_without_its_folder;
+pub(crate) use self::own_key::the_recovery_file_alone_restores_an_installation_with_its_own_key;
 pub(crate) use self::ownership::two_installations_never_write_to_one_backup;
 use super::*;
 

@@ -117,6 +117,8 @@ export default (tour) => ({
     await send(`${APP}/volumes/files/delete`, "Delete files", { name: "files" });
     await olga.sees("Deleted files");
     await eventually("it is gone", async () => !(await volumes()).length);
+    mentions(await olga.visit(`${APP}/rollback?release=5`), "v5 cannot run", "no longer exists");
+    lacks("a release without the volume", await olga.visit(`${APP}/rollback?release=4`), "cannot run");
   },
 
   async "the claim of the deleted volume is listed, and is deleted too"() {

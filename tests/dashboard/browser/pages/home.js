@@ -21,9 +21,27 @@ export default (tour) => {
       await hana.sees("Nothing needs attention");
       const home = await hana.visit("/");
       mentions(home, NAME, "v1");
-      lacks("a developer's home page", home, "tour", "daemon");
+      lacks("a developer's home page", home, "tour", "daemon", "Finish setting up", "outside backup");
       assert.deepEqual(JSON.parse(await hana.get("/api/data")).data.map((one) => one.kind), ["Archive"]);
       for (const path of ["/farm", "/capacity"]) assert.equal((await hana.fetch(path)).status, 403, path);
+    },
+
+    async "an owner skips the steps that are left, and the warning about the server stays"() {
+      // Skipping sets cookies, so it gets a browser of its own.
+      const owner = await tour().olga.twin();
+      const warning = "The loss of this server is not covered";
+      mentions(await owner.visit("/"), warning, "Finish setting up", "cluster notify add");
+      mentions(await owner.text("#setup-app"), "Done");
+      await owner.submit("Skip Add a notification channel");
+      mentions(await owner.text("#setup-notifications"), "Skipped");
+      await owner.check();
+      while (await owner.page.locator("#setup form").count()) await owner.submit("Skip");
+      lacks("the home page", await owner.text(), "Finish setting up", "Nothing needs attention");
+      mentions(await owner.text(), warning);
+      mentions(await owner.visit("/?all=setup"), "cluster notify add");
+      await owner.follow("Choose a location");
+      assert.equal(owner.address.pathname, "/ui/backups/location");
+      await owner.leave();
     },
 
     async "a database says how to connect, and that it has no backup"() {

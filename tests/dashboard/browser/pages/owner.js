@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { App, kubernetes } from "../kit/console.js";
-import { ask, eventually, mentions } from "../kit/story.js";
+import { ask, eventually, lacks, mentions } from "../kit/story.js";
 
 const NAME = "tour-owner";
 const APP = `/apps/${NAME}`;
@@ -25,10 +25,14 @@ export default (tour) => ({
     mentions(await olga.text(), "The app gets no public host");
     await olga.submit("Deploy");
     await olga.sees("Allow root");
+    const change = olga.page.url();
     await send(await link("/permissions/root"), "Allow root");
     await visit(`${APP}/permissions`, "may run as root");
     await visit(`${APP}/permissions/root?allowed=false`, "no new one can start");
     await eventually("the deploy is live", async () => (await console.admin(`GET ${API}/overview`)).live);
+    await olga.open(change);
+    lacks("the page of the deploy", await olga.text(), "The change failed", "Allow root");
+    await olga.check();
     await visit(APP, "up to 2Gi", "Public, inside the cluster only");
     assert.ok(await olga.page.locator("[aria-label='Process types']").evaluate((it) => it.scrollWidth <= it.clientWidth), "Scale is cut off");
   },
@@ -37,6 +41,10 @@ export default (tour) => ({
     const { console, olga, send } = tour();
     await send(`${APP}/ports/grant`, "Grant the port", { port: "5684/udp" });
     mentions(await olga.text("#ports"), "5684/udp", "No process lists this port");
+    const broker = { image, user: "root", ports: ["5684:5684/udp", "5685:5685/udp"] };
+    await send(`${APP}/compose`, "Review the deploy", { compose: `services:\n  broker: ${JSON.stringify(broker)}\n` });
+    mentions(await olga.text(), "Grant port 5685/udp");
+    lacks("the review", await olga.text(), "Allow root", "Grant port 5684/udp");
     await send(`${APP}/ports/revoke?port=5684%2Fudp`, "Withdraw the port");
     assert.deepEqual(await console.admin(`GET ${API}/permissions`), { allowsRoot: true, ports: [] });
     await send(`${APP}/exposure/external`, "Make it external");

@@ -30,6 +30,7 @@ export default () => ({
     const [otto, tom, { password }] = [await console.visitor("otto"), await console.visitor("tom"), given];
     // An open page reloads itself when the requirement ends its stream, which would interrupt the next visit.
     await tom.page.goto("about:blank");
+    await otto.sees("To do", "#setup-two-factor");
     await otto.visit("/people/two-factor");
     await otto.submit("Require two-factor authentication");
 
@@ -49,6 +50,10 @@ export default () => ({
     await otto.page.reload();
     mentions(await otto.text(), "It succeeded the first time", "shown only once");
     lacks("the reloaded page", await otto.text(), "expired");
+    const home = await otto.tab();
+    await home.open("/");
+    await home.sees("Done", "#setup-two-factor");
+    await home.page.close();
     mentions(await tom.visit("/people"), "Set up two-factor authentication to continue");
     const key = await setUp(tom);
     assert.equal((await tom.texts("#recovery-codes div")).length, 10);

@@ -31,7 +31,11 @@ pub(crate) async fn story(node: Arc<Node>) -> Result<()> {
         let drains = json!({"allowedNetworks": [network], "caBundle": receivers::authority()?});
         let to_gitea = json!({"to": [{"ipBlock": {"cidr": network}}], "ports": [{"port": forge.port()?}]});
         let values = json!({
-            "apps": {"credentials": {"allowedNetworks": [network]}, "drains": drains},
+            "apps": {
+                "credentials": {"allowedNetworks": [network]}, "drains": drains,
+                // Garage must run without a bucket, since one of the faults stops it.
+                "buckets": {"startOnFirstUse": false},
+            },
             "networkPolicy": {"extraEgress": [to_gitea]},
         });
         let server = Server::install(world, values).await?;

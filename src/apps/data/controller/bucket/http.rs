@@ -10,6 +10,9 @@ use rustls::RootCertStore;
 /// A page of 1,000 keys of 1,024 bytes, each byte written as three.
 const LONGEST_ANSWER: usize = 4 << 20;
 
+/// The reason of a bucket whose server does not answer.
+pub(super) const UNAVAILABLE: &str = "GarageUnavailable";
+
 pub(super) struct Answer {
     pub(super) status: u16,
     pub(super) body: String,
@@ -31,7 +34,7 @@ fn unanswered(error: reqwest::Error) -> State {
     let message = format!(
         "the bucket server (Garage) is not responding ({why}): see `kubectl -n bko-apps describe pod garage-0`"
     );
-    State::new(Phase::Pending, "GarageUnavailable", message)
+    State::new(Phase::Pending, UNAVAILABLE, message)
 }
 
 pub(super) fn unexpected(request: &str, what: &str) -> State {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use bko_apps_data_core::dump::job::Report;
-use bko_apps_data_core::dump::log::{BASE, BASES, Base, Chain, FORMAT, position};
+use bko_apps_data_core::dump::log::{BASE, BASES, Base, Chain, FORMAT, Stored, position};
 use bko_backup::{Digest, Place};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
@@ -21,6 +21,7 @@ use crate::program::Program;
 use crate::promise;
 use crate::retention::{self, Retention};
 use crate::take::{LOCK, explain, write_encrypted};
+use crate::trim;
 use crate::upload::{note_expired, prune, store};
 use crate::verdict::Verdict;
 
@@ -111,6 +112,7 @@ pub(crate) async fn upload(job: &Job<'_>) -> anyhow::Result<Report> {
     let earlier = Earlier::read(job)?.filter(|_| unproved.is_none() && !has_replayed_earlier);
     let base = Base { is_proved: unproved.is_none(), fails_since: earlier.map(|earlier| earlier.base.at), ..base };
     let about = retention::mark(json!(base), base.is_proved);
+    trim::make_space(job, digest.size, async || trim::oldest_base(&place).await).await?;
     store(job, &place.below(BASES)?, &format!("{}{BASE}", base.name), (base.at, &digest), about).await?;
     let proof = counts.proof(base.version);
     let mut report = Report { name: base.name, bytes: digest.size, proof, warning, unproved, ..Report::default() };
@@ -131,9 +133,13 @@ async fn retire(place: &Place, hours: u32, current: &Chain, is_proved: bool) -> 
     if !is_proved && expired.is_empty() {
         return Ok(expired);
     }
-    let stored = survey(place).await?;
+    delete_unneeded_log(place, &survey(place).await?, current).await?;
+    Ok(expired)
+}
+
+/// Deletes the log that no base needs. `current` is the chain of the newest verified base.
+pub(crate) async fn delete_unneeded_log(place: &Place, stored: &Stored, current: &Chain) -> anyhow::Result<()> {
     let deletions = futures::stream::iter(stored.expired(current))
         .map(|(chain, piece)| async move { place.below(&chain.name())?.delete(&piece.name(chain.timeline)).await });
-    deletions.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-    Ok(expired)
+    deletions.buffer_unordered(AT_ONCE).try_collect::<()>().await
 }

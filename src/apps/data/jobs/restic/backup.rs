@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_apps_data_core::dump::job::LISTED;
 use bko_apps_data_core::job_failure::Failure;
 use bko_apps_data_core::restic::job::{KEY, Report};
 use bko_apps_data_core::restic::{About, FORMAT, Kind, SUFFIX, Saved};
-use bko_backup::{Backup, Identity, Place, Recipient, Upload};
+use bko_backup::{Backup, Identity, Place, Upload};
 use bko_base::error::one_line;
 use bko_base::printable;
 use jiff::Timestamp;
@@ -17,13 +18,15 @@ use super::job::{Done, Job};
 use super::rclone::{Rclone, STAGING};
 use super::staging::{self, ids};
 use super::{objects, proof, repository, retention, store};
+use crate::location;
 use crate::retention::mark;
+use crate::trim::{Meter, Metered};
 
 const DAMAGED: &str = "check the storage, and fix the repository with `restic repair index`";
 
 pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     let (place, name) = (job.place()?, job.order.name.clone().context("the Job's instructions specify no backup")?);
-    let mut recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
+    let mut recipients = location::recipients(&job.order.place)?;
     let operators = Vec::from_iter(recipients.iter().map(ToString::to_string));
     recipients.push(Identity::from_hex(&job.secret(KEY)?)?.recipient());
     let earlier = job.wait(place.backups())?;
@@ -36,6 +39,14 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     // What a killed run has left may be what fills the place.
     if !job.wait(place.below(STAGING)?.places())?.is_empty() {
         clear(job.patience())?;
+    }
+    let last = earlier.iter().find_map(|backup| About::parse(&backup.record()?.about).ok());
+    let (expected, mut trimmed) = (last.map_or(0, |about| about.added), Vec::new());
+    let mut not_trimmed = None;
+    if place.is_short(expected) {
+        prepare(job, &rclone, &place.below(&rclone.repository)?)?;
+        // The new backup may fit all the same.
+        not_trimmed = retention::make_space(&rclone, &place, expected, &mut trimmed).err();
     }
     let mut upload = job.wait(Upload::begin(&place, &format!("{name}{SUFFIX}"), &recipients, Timestamp::now()))?;
     let made = snapshot(&rclone, &place, &staging);
@@ -51,10 +62,11 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
     job.wait(upload.finish(mark(json!(about), about.proved)))?;
     let mut report = Report { name, contents: about.saved.contents, added: about.added, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours {
-        let left = retention::apply(&rclone, &place, hours, &mut report).err();
+        let left = retention::apply(&rclone, &place, hours, &mut report).err().or(not_trimmed);
         report.warning =
             left.map(|error| printable::line(&format!("cannot delete old backups: {}", one_line(&error)), 400));
     }
+    report.expired.extend(trimmed.into_iter().take(LISTED.saturating_sub(report.expired.len())));
     report.warning = report.warning.or_else(|| job.wait(place.versions_warning()).map(|warning| warning.to_string()));
     Ok(report)
 }
@@ -98,20 +110,24 @@ fn prepare(job: &Job<'_>, rclone: &Rclone<'_>, repository: &Place) -> anyhow::Re
 
 fn receive(job: &Job<'_>, rclone: &Rclone<'_>, place: &Place, repository: &Place) -> anyhow::Result<Done> {
     let (kind, restic) = (job.order.kind, rclone.restic("rclone:both:".into(), "save")?);
+    let meter = Meter::start(place.clone());
     match kind {
         Kind::Volume => {
             let (stored, backups) = (job.wait(ids(repository, "snapshots"))?, job.wait(place.backups())?);
             let mut abouts = backups.iter().filter_map(Backup::record).filter_map(|it| About::parse(&it.about).ok());
-            let done = rclone.serve(Ok(abouts.find(|about| about.proved && stored.contains(&about.saved.snapshot))))?;
+            let parent = abouts.find(|about| about.proved && stored.contains(&about.saved.snapshot));
+            let done = rclone.serve(Ok(parent), Some(&meter))?;
             Ok(Done { saved: Saved { sha256: None, ..done.saved }, ..done })
         }
         Kind::Bucket => {
             let (bucket, mut remark) = (Bucket::of(job)?, None);
-            let saved = restic.save_stream(kind, |output| objects::pack(&bucket, output, &mut remark))?;
+            let saved =
+                restic.save_stream(kind, |output| objects::pack(&bucket, &mut Metered(output, &meter), &mut remark))?;
             Ok(Done { saved, remark: remark.map(|problem| problem.line()), is_kept: false })
         }
-        Kind::Redis => {
-            Ok(Done { saved: restic.save_stream(kind, |output| store::copy(job, output))?, ..Done::default() })
-        }
+        Kind::Redis => Ok(Done {
+            saved: restic.save_stream(kind, |output| store::copy(job, &mut Metered(output, &meter)))?,
+            ..Done::default()
+        }),
     }
 }

@@ -23,6 +23,7 @@ use super::job::{Done, Job, OUTCOME, Outcome, TASK, Task};
 use super::program::{NO_FAULT, Restic, USER, cause, search_path};
 use super::repository;
 use crate::location::{self, Remote};
+use crate::trim::Meter;
 
 /// The folder beside the repository in which each backup has its own, until it is checked.
 pub(super) const STAGING: &str = "staging";
@@ -140,8 +141,8 @@ impl<'a> Rclone<'a> {
         repository::mask(&job.password(&self.repository)?, &job.password(&first)?, &job.token()?).map(Some)
     }
 
-    /// Gives the pod of the project a task and `both:`, until it says what has come of it.
-    pub(super) fn serve(&self, backup: Result<Option<About>, String>) -> anyhow::Result<Done> {
+    /// Gives the pod of the project a task and `both:`, until it says what has come of it. A backup has a `meter`.
+    pub(super) fn serve(&self, backup: Result<Option<About>, String>, meter: Option<&Meter>) -> anyhow::Result<Done> {
         let Job { scratch, listen, .. } = self.job;
         let task = Task { backup, patience: self.job.patience(), password: self.masked_password()? };
         fs::write(scratch.join(TASK), serde_json::to_vec(&task)?)?;
@@ -160,6 +161,7 @@ impl<'a> Rclone<'a> {
             } else if let Some(status) = server.0.try_wait()? {
                 bail!("{}", logged().unwrap_or_else(|| format!("rclone: {status}")));
             }
+            meter.map_or(Ok(()), Meter::check)?;
             let mut news = Vec::new();
             unread.read_to_end(&mut news)?;
             if let Some(most) = most.filter(|_| String::from_utf8_lossy(&news).contains(TOO_MUCH)) {

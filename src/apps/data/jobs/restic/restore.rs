@@ -20,7 +20,7 @@ type Chosen = (About, Report);
 
 pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
     if job.order.empties {
-        let done = Rclone::new(job, job.first_repository()?, None)?.serve(Ok(None))?;
+        let done = Rclone::new(job, job.first_repository()?, None)?.serve(Ok(None), None)?;
         return Ok(if done.is_kept { kept() } else { Report::default() });
     }
     let place = job.place()?;
@@ -33,7 +33,7 @@ pub(super) fn serve(job: &Job<'_>) -> anyhow::Result<Report> {
         Ok((about, _)) => about.repository.clone(),
         Err(_) => job.first_repository()?,
     };
-    let done = Rclone::new(job, repository, None)?.serve(task)?;
+    let done = Rclone::new(job, repository, None)?.serve(task, None)?;
     if done.is_kept {
         return Ok(kept());
     }

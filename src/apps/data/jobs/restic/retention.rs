@@ -15,6 +15,7 @@ use super::rclone::Rclone;
 use super::staging::ids;
 use crate::promise::in_force;
 use crate::retention::Retention;
+use crate::trim::{Facts, oldest_spare};
 use crate::upload::prune;
 
 /// Notes the names of the backups that are gone in `report`, also if it fails after that.
@@ -30,6 +31,30 @@ pub(super) fn apply(rclone: &Rclone<'_>, place: &Place, hours: u32, report: &mut
         return Ok(());
     }
     let backups = if report.expired.is_empty() { before } else { job.wait(place.backups())? };
+    sweep(rclone, place, &backups, !report.expired.is_empty())
+}
+
+/// Deletes the oldest backups while the server's own disk is too full for `bytes` more, and adds their names to `gone`.
+pub(super) fn make_space(rclone: &Rclone<'_>, place: &Place, bytes: u64, gone: &mut Vec<String>) -> anyhow::Result<()> {
+    let job = rclone.job;
+    while place.is_short(bytes) {
+        let mut backups = job.wait(place.backups())?;
+        // Beside a backup without a record, a sweep frees nothing.
+        if backups.iter().any(|backup| backup.record().is_none()) {
+            break;
+        }
+        let Some(oldest) = oldest_spare(&backups, Facts::of_snapshot, Timestamp::now()).cloned() else { break };
+        job.wait(place.remove(&oldest))?;
+        gone.extend(oldest.name.strip_suffix(SUFFIX).map(String::from));
+        backups.retain(|backup| backup.name != oldest.name);
+        sweep(rclone, place, &backups, true)?;
+    }
+    Ok(())
+}
+
+/// Deletes the snapshots and the data that none of the remaining `backups` needs.
+fn sweep(rclone: &Rclone<'_>, place: &Place, backups: &[Backup], has_deleted: bool) -> anyhow::Result<()> {
+    let job = rclone.job;
     match backups.iter().find(|backup| backup.record().is_none()) {
         // It may be under way in another cluster. If it is dead, it expires within a day.
         Some(Backup { state: State::Unfinished, .. }) => return Ok(()),
@@ -39,14 +64,14 @@ pub(super) fn apply(rclone: &Rclone<'_>, place: &Place, hours: u32, report: &mut
         }
         None => {}
     }
-    delete_unused_repositories(rclone, place, &backups)?;
-    let named = BTreeSet::from_iter(abouts(&backups)?.into_iter().map(|(_, about)| about.saved.snapshot));
+    delete_unused_repositories(rclone, place, backups)?;
+    let named = BTreeSet::from_iter(abouts(backups)?.into_iter().map(|(_, about)| about.saved.snapshot));
     let repository = place.below(&rclone.repository)?;
     let strays = Vec::from_iter(job.wait(ids(&repository, "snapshots"))?.into_iter().filter(|id| !named.contains(id)));
     for id in &strays {
         job.wait(repository.below("snapshots")?.delete(id))?;
     }
-    if strays.is_empty() && report.expired.is_empty() {
+    if strays.is_empty() && !has_deleted {
         return Ok(());
     }
     rclone.restic(rclone.url(&rclone.repository), "prune")?.run(&["prune"])

@@ -1,7 +1,7 @@
 //! Whether a request has succeeded or failed, by the status of its App. Shell.
 
 use bko_apps_core::api::{App, AppPhase, AppStatus, Process, Volume, WAITING_FOR_ACCEPTANCE};
-use bko_apps_core::attempt::Attempt;
+use bko_apps_core::attempt::{Attempt, Retry};
 use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::reconcile::unshared_volume;
 
@@ -45,6 +45,16 @@ impl Request {
         self.is_latest(app)
             && status.latest_release == self.before.latest_release
             && shown_attempt(app).is_some_and(is_earlier)
+    }
+
+    /// Whether `failed` is a failed release of this request, which a later request therefore does not include.
+    /// `is_replaced` says that a later request of the same kind has come.
+    pub(super) fn has_failed_as(&self, failed: &Attempt, is_replaced: bool) -> bool {
+        // An attempt names the request that was the latest when it ended.
+        let is_own_deploy = self.goal.is_deploy() && !is_replaced && failed.retry == Retry::Deploy;
+        (failed.request == self.token || is_own_deploy)
+            && failed.latest_release > self.before.latest_release
+            && failed.reason != "Cancelled"
     }
 
     fn is_scaling(&self, status: &AppStatus) -> bool {
@@ -118,7 +128,30 @@ fn unscaled(name: &str, has: i32, count: i32, settings: Option<&Process>, volume
 
 #[cfg(test)]
 mod tests {
+    use bko_apps_core::api::annotation::DEPLOYED_AT;
+    use serde_json::json;
+
+    use super::super::Goal;
     use super::*;
+    use crate::ops::Context;
+
+    #[tokio::test]
+    async fn a_later_request_does_not_hide_the_failure_of_a_deploy() {
+        let ctx = Context::new(kube::Client::new(axum::Router::<()>::new(), ""), "shop", drop).unwrap();
+        let before = Before::of(&AppStatus { latest_release: Some(2), ..AppStatus::default() });
+        let deploy = Request::new(ctx, Goal::stamped(DEPLOYED_AT, "1".into()), "ours".into(), before);
+        for (request, release, reason, is_replaced, want) in [
+            ("ours", 3, "CrashLoop", true, true),
+            ("later", 3, "CrashLoop", false, true),
+            ("later", 3, "CrashLoop", true, false),
+            ("earlier", 2, "CrashLoop", false, false),
+            ("later", 3, "Cancelled", false, false),
+        ] {
+            let failed = json!({"request": request, "latestRelease": release, "reason": reason, "retry": "deploy"});
+            let attempt: Attempt = bko_base::json::from_value(&failed).unwrap();
+            assert_eq!(deploy.has_failed_as(&attempt, is_replaced), want, "{failed} {is_replaced}");
+        }
+    }
 
     #[test]
     fn a_scale_that_falls_short_names_its_one_cause() {

@@ -10,6 +10,7 @@ use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::Disk;
 use bko_apps_core::{claims, preview, project};
 use bko_apps_metrics::samples::Samples;
+use bko_backup_cluster::LOCAL_FOLDER;
 use bko_workload::fields::MetadataExt as _;
 
 use super::model::{ClusterUsage, NodeDiskUsage, UsageAmounts, UsageItem, UsageTotal};
@@ -29,6 +30,8 @@ pub(super) struct Observed {
     pub(super) caches: BTreeMap<String, String>,
     pub(super) disks: Vec<Disk>,
     pub(super) samples: Samples,
+    /// The space that the backups take, if their location is the server's own disk.
+    pub(super) backup_bytes: Option<u64>,
 }
 
 /// An item without its amounts.
@@ -172,10 +175,17 @@ impl Observed {
             let amounts = UsageAmounts { disk_bytes: None, memory_bytes, reserved_memory_bytes };
             add(self.pod_key(namespace, name, &pod.labels), amounts);
         }
+        if self.backup_bytes.is_some() {
+            let command = "bko-install cluster backup-location s3://BUCKET/PREFIX";
+            add(Key::new("backups", None, LOCAL_FOLDER).freed_by(command), on_disk(self.backup_bytes));
+        }
+        // That location is for a single server.
+        let mut backup_bytes = self.backup_bytes;
         for disk in self.measured_disks() {
             let images = Key::new("node-images", None, &disk.node).freed_by("crictl rmi --prune  # on the node");
             add(images, on_disk(disk.image_bytes));
-            let known = disk.claims.iter().map(|claim| claim.used_bytes).chain(disk.image_bytes);
+            let known =
+                disk.claims.iter().map(|claim| claim.used_bytes).chain(disk.image_bytes).chain(backup_bytes.take());
             let rest = Key::new("other", None, &disk.node).freed_by(LIST_FOLDERS);
             add(rest, on_disk(Some(known.fold(used_bytes(disk), u64::saturating_sub))));
         }

@@ -64,7 +64,7 @@ pub(crate) struct UsageTotal {
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct UsageItem {
     /// `processes`, `volumes`, `databases`, `unused-databases`, `redis`, `buckets`, `previews`, `kept-data`,
-    /// `registry`, `builds`, `build-caches`, `node-images`, `platform` or `other`.
+    /// `registry`, `builds`, `build-caches`, `node-images`, `backups`, `platform` or `other`.
     pub(crate) kind: String,
     /// The project that it belongs to.
     pub(crate) project: Option<String>,

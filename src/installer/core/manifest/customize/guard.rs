@@ -7,7 +7,7 @@ use bko_base::yaml::MAX_DEPTH;
 use serde_json::{Map, Value};
 
 use super::{fields, schema};
-use crate::manifest::common_labels;
+use crate::manifest::{common_labels, is_own};
 
 /// The prefix of the installer's own labels and annotations.
 const OWN_PREFIX: &str = "bko-install/";
@@ -18,6 +18,15 @@ const MAX_OBJECT_BYTES: usize = 3 << 20;
 /// Whether the installer or its servers find objects by this label.
 pub(super) fn is_reserved_label(key: &str) -> bool {
     key.starts_with(OWN_PREFIX) || key == "app.kubernetes.io/component" || common_labels("").contains_key(key)
+}
+
+/// Whether the installer has set this label on an object. An own object's other standard labels are its author's.
+fn is_installers_label(object: &Object, key: &str) -> bool {
+    if is_own(object) {
+        key.starts_with(OWN_PREFIX) || key == "app.kubernetes.io/managed-by"
+    } else {
+        is_reserved_label(key)
+    }
 }
 
 /// `touched` has the top-level fields that a patch names. Reading counts too: a copy would put
@@ -60,7 +69,7 @@ pub(super) fn check_result(object: &Object, after: &Value) -> Result<(), String>
     }
     check_size(after)?;
     check_metadata(before, after, "")?;
-    check_ownership(&before["metadata"], &after["metadata"])?;
+    check_ownership(object, &after["metadata"])?;
     let Some(pod) = schema::pod_pointer(&object.id) else { return Ok(()) };
     let old_pod = before.pointer(pod).unwrap_or(&Value::Null);
     let new_pod = after.pointer(pod).unwrap_or(&Value::Null);
@@ -90,9 +99,11 @@ fn keys(map: &Value) -> impl Iterator<Item = &str> {
     map.as_object().into_iter().flat_map(Map::keys).map(String::as_str)
 }
 
-fn check_ownership(before: &Value, after: &Value) -> Result<(), String> {
+fn check_ownership(object: &Object, after: &Value) -> Result<(), String> {
+    let before = &object.body["metadata"];
     let (old, new) = (&before["labels"], &after["labels"]);
-    if let Some(key) = keys(old).chain(keys(new)).find(|&key| old[key] != new[key] && is_reserved_label(key)) {
+    if let Some(key) = keys(old).chain(keys(new)).find(|&key| old[key] != new[key] && is_installers_label(object, key))
+    {
         return Err(format!("a patch cannot change the label {key:?}, by which the installer finds its objects"));
     }
     // A patch may add an annotation such as the one that keeps data, but may not take it away.

@@ -1,8 +1,13 @@
-//! JSON patches (RFC 6902).
+//! JSON patches (RFC 6902), with what Kustomize allows beyond it.
 
-use json_patch::{PatchErrorKind, PatchOperation};
+use json_patch::jsonptr::PointerBuf;
+use json_patch::{
+    AddOperation, CopyOperation, MoveOperation, PatchErrorKind, PatchOperation, RemoveOperation, ReplaceOperation,
+    TestOperation,
+};
 use serde_json::Value;
 
+use super::labels::metadata_mut;
 use super::{fields, guard};
 
 /// Most operations of one patch.
@@ -57,6 +62,7 @@ fn source(operation: &PatchOperation) -> Option<&str> {
 pub(super) fn apply(body: &Value, operations: &[PatchOperation]) -> Result<Value, String> {
     let mut body = body.clone();
     for (index, operation) in operations.iter().enumerate() {
+        let Some(operation) = &as_standard(&mut body, operation.clone()) else { continue };
         let path = operation.path().as_str();
         if let Err(error) = json_patch::patch_unsafe(&mut body, std::slice::from_ref(operation)) {
             let reason = match error.kind {
@@ -71,6 +77,64 @@ pub(super) fn apply(body: &Value, operations: &[PatchOperation]) -> Result<Value
         guard::check_size(&body)?;
     }
     Ok(body)
+}
+
+/// The operation of RFC 6902 that does what Kustomize does. `None` if nothing is left to do.
+fn as_standard(body: &mut Value, mut operation: PatchOperation) -> Option<PatchOperation> {
+    resolve_negative_indexes(body, &mut operation);
+    let path = operation.path().as_str();
+    // Kustomize keeps annotations of its own on every object while it works, so the mapping is always there.
+    if path.starts_with("/metadata/annotations/") {
+        metadata_mut(body, "annotations");
+    }
+    let parent = path.rsplit_once('/').and_then(|(parent, _)| body.pointer(parent));
+    let is_missing_field = parent.is_some_and(Value::is_object) && body.pointer(path).is_none();
+    match operation {
+        PatchOperation::Replace(ReplaceOperation { path, value }) if is_missing_field => {
+            Some(PatchOperation::Add(AddOperation { path, value }))
+        }
+        PatchOperation::Test(TestOperation { value: Value::Null, .. }) if is_missing_field => None,
+        other => Some(other),
+    }
+}
+
+fn resolve_negative_indexes(body: &Value, operation: &mut PatchOperation) {
+    match operation {
+        PatchOperation::Add(AddOperation { path, .. }) => count_from_end(body, path, true),
+        PatchOperation::Remove(RemoveOperation { path })
+        | PatchOperation::Replace(ReplaceOperation { path, .. })
+        | PatchOperation::Test(TestOperation { path, .. }) => count_from_end(body, path, false),
+        PatchOperation::Copy(CopyOperation { from, path }) => {
+            count_from_end(body, from, false);
+            count_from_end(body, path, true);
+        }
+        PatchOperation::Move(MoveOperation { from, path }) => {
+            count_from_end(body, from, false);
+            // The value is taken out first, which may shorten the list that it goes into.
+            let (mut rest, removal) = (body.clone(), PatchOperation::Remove(RemoveOperation { path: from.clone() }));
+            if json_patch::patch_unsafe(&mut rest, &[removal]).is_ok() {
+                count_from_end(&rest, path, true);
+            }
+        }
+    }
+}
+
+/// Replaces each negative index of a path. `-1` is the last item, or the place after it if the operation `inserts` there.
+fn count_from_end(body: &Value, path: &mut PointerBuf, inserts: bool) {
+    let mut resolved = String::new();
+    let mut steps = path.as_str().split('/').skip(1).peekable();
+    while let Some(step) = steps.next() {
+        let is_insertion = inserts && steps.peek().is_none();
+        let index = step.strip_prefix('-').and_then(|digits| {
+            let distance = digits.parse::<usize>().ok().filter(|distance| *distance > 0)?;
+            (body.pointer(&resolved)?.as_array()?.len() + usize::from(is_insertion)).checked_sub(distance)
+        });
+        resolved.push('/');
+        resolved.push_str(&index.map_or_else(|| step.to_owned(), |index| index.to_string()));
+    }
+    if let Ok(resolved) = resolved.parse() {
+        *path = resolved;
+    }
 }
 
 /// Names the first part of a path that the object lacks.

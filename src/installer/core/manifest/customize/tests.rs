@@ -170,6 +170,27 @@ fn a_json_patch_is_written_in_yaml_or_json() {
 }
 
 #[test]
+fn a_json_patch_may_do_what_kustomize_allows_beyond_the_standard() {
+    for (operation, pointer, expected) in [
+        ("op: add, path: /metadata/annotations/team, value: x", "/metadata/annotations", "{team: x}"),
+        ("op: replace, path: /spec/size, value: 1", "/spec/size", "1"),
+        ("op: test, path: /spec/size, value: null", "/spec", "{containers: [{name: a}, {name: b}]}"),
+        ("op: add, path: /spec/containers/-1, value: c", "/spec/containers", "[{name: a}, {name: b}, c]"),
+        ("op: add, path: /spec/containers/-3, value: c", "/spec/containers", "[c, {name: a}, {name: b}]"),
+        ("op: replace, path: /spec/containers/-1/name, value: c", "/spec/containers", "[{name: a}, {name: c}]"),
+        ("op: remove, path: /spec/containers/-2", "/spec/containers", "[{name: b}]"),
+        ("op: copy, from: /spec/containers/-1, path: /spec/last", "/spec/last", "{name: b}"),
+        ("op: move, from: /spec/containers/0, path: /spec/containers/-1", "/spec/containers", "[{name: b}, {name: a}]"),
+        ("op: add, path: /spec/-1, value: 1", "/spec/-1", "1"),
+    ] {
+        let bodies = patched("Pod", &format!("- {{{operation}}}")).unwrap();
+        assert_eq!(bodies[4].pointer(pointer), Some(&yaml(expected)), "{operation}");
+    }
+    assert_refused(patched("Pod", "- {op: remove, path: /spec/containers/-3}"), "the list has 2 items");
+    assert_refused(patched("Pod", "- {op: replace, path: /spec/a/b, value: 1}"), "/spec/a does not exist");
+}
+
+#[test]
 fn a_wrong_or_forbidden_patch_is_refused_with_its_reason() {
     for (patch, expected) in [
         ("# nothing", "the patch is empty"),

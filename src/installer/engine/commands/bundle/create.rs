@@ -11,7 +11,7 @@ use clap::Args;
 
 use super::{Summary, registry};
 use crate::airgap::{self, Draft, canonical};
-use crate::cli::bundle::{BundleArgs, Recorded};
+use crate::cli::bundle::{BundleArgs, Recorded, warn};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::push::{self, PushArgs};
 use crate::cli::{Global, OutputArgs, block_on, report};
@@ -86,6 +86,7 @@ fn list(installation: &BundleArgs, global: &Global) -> Result<(Values, Vec<Liste
     args.set_string.extend(["images.registry=".to_owned(), format!("{REPOSITORY}=")]);
     let (profile, values) = args.resolve(global, Recorded::default(), &args.default_image()?)?;
     let rendered = args.render(global, &profile, &values)?;
+    warn(global, &rendered.own_images.warnings);
     let listed = images::all(args.bundle(global)?, &values, &rendered);
     Ok((values, listed))
 }

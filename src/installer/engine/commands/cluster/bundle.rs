@@ -298,6 +298,9 @@ impl<'a> Source<'a> {
             self.cluster.report(crate::cluster::Event::Warning { message: warning.to_string() });
         }
         let rendered = self.args.render(self.global, &profile, &values)?;
+        for warning in rendered.own_images.warnings_with(&values) {
+            self.cluster.report(Event::Warning { message: warning.to_string() });
+        }
         if let Some(Value::String(home)) = earlier.and_then(|settings| settings.overrides.get(OPERATOR))
             && !values.overrides().contains_key(OPERATOR)
             && *home != rendered.operator_namespace

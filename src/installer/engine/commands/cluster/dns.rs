@@ -1,6 +1,7 @@
 //! The end of `cluster init`: its flags about DNS, and the wait for the entry points.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 
 use bko_core::entry_point::{EntryPoint, Record};
 use bko_core::manifest::Rendered;
@@ -25,6 +26,17 @@ pub struct DnsArgs {
 }
 
 impl DnsArgs {
+    /// Checks that all names below `domain` lead to these addresses alone, unless the run ignores DNS.
+    ///
+    /// # Errors
+    /// What DNS answers instead, with the record to create.
+    pub async fn require_wildcard(&self, domain: &str, addresses: BTreeSet<IpAddr>) -> Result<(), Failure> {
+        if self.wait_dns == Some(false) || domain.ends_with(".localhost") {
+            return Ok(());
+        }
+        phases::require_wildcard(domain, addresses, &self.dns_server).await
+    }
+
     /// The entry points of an installation, and how far this run waits for each.
     pub(super) fn entry_points(&self, rendered: &Rendered, options: &Options) -> Vec<(EntryPoint, Wait)> {
         let with_wait = |entry: EntryPoint| {

@@ -1,7 +1,10 @@
 //! `bko-install cluster init`.
 
+use std::time::Duration;
+
 use bko_core::entry_point::Record;
 use bko_core::plan::{Counts, ReleaseValues};
+use bko_core::profile::Values;
 use clap::Args;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -12,16 +15,16 @@ use super::image::ImageArgs;
 use super::image::bundled::AirGap;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LIVE, RunArgs, WaitArgs, bundle, told};
-use crate::cli::bundle::BundleArgs;
+use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::platform::NextSteps;
-use crate::cli::{Global, Output, report, session};
+use crate::cli::{Global, Output, block_on, report, session};
 use crate::cluster::{Event, Reporter};
 use crate::install::phases::Wait;
 use crate::install::{self, Failpoint, Installation, Options};
 
 /// Install or upgrade.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(after_long_help = LIVE)]
 pub struct InitArgs {
     /// Which bundle.
@@ -56,10 +59,57 @@ pub struct InitArgs {
     pub stop_after: Option<Failpoint>,
 }
 
+impl InitArgs {
+    /// The arguments of a run that only changes these values, and so waits for no DNS record.
+    pub fn changing(bundle: BundleArgs, run: RunArgs) -> Self {
+        Self {
+            bundle,
+            own_image: ImageArgs::default(),
+            run,
+            wait: WaitArgs { optional_timeout: Duration::from_secs(15) },
+            dns: DnsArgs { wait_dns: Some(false), dns_server: Vec::new() },
+            allow: AllowArgs::default(),
+            choice: ChoiceArgs::default(),
+            consents: Consents(install::Scope::default()),
+            skip_checks: false,
+            stop_after: None,
+        }
+    }
+
+    /// Checks what needs no cluster: the values, and that the bundle of images is intact and has what they use.
+    /// `recorded` is what the installation remembers. While that is unknown, only the flags themselves are checked.
+    ///
+    /// # Errors
+    /// The faults of the values or of the bundle.
+    pub fn check_offline(&self, global: &Global, recorded: Option<Recorded>) -> Result<Values, Failure> {
+        let mut asked = self.own_image.beside(&self.bundle);
+        let air_gap = AirGap::open(&self.own_image, &mut asked)?;
+        let Some(recorded) = recorded else { return asked.values_without_record(global) };
+        let (profile, values) = asked.resolve_quietly(global, recorded, &asked.default_image()?)?;
+        let rendered = asked.render(global, &profile, &values)?;
+        if let Some(air_gap) = air_gap {
+            air_gap.require_complete(global, &asked, (&values, &rendered))?;
+        }
+        Ok(values)
+    }
+
+    /// Runs `cluster init` as a step of another verb, which prints the result. It has a runtime of its own, and so a
+    /// thread. The caller is blocked, so that only this run acts on Ctrl-C.
+    ///
+    /// # Errors
+    /// Those of `cluster init`.
+    pub fn install(self, global: &Global) -> Result<Installed, Failure> {
+        let global = global.clone();
+        let run = move || block_on(carry_out_live(&self, &global));
+        let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(run)?;
+        thread.join().map_err(|_| anyhow::anyhow!("the installer crashed"))?
+    }
+}
+
 /// The last event of a run that succeeded.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename = "installed", rename_all = "camelCase")]
-struct Installed {
+pub struct Installed {
     profile: String,
     image: String,
     namespace: String,
@@ -82,14 +132,32 @@ impl std::fmt::Display for Installed {
     }
 }
 
-pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
-    let run = async |reporter| carry_out(&args, global, reporter).await;
-    let installed = told(&args.run, global, run).await?;
-    match args.run.output.output {
-        Output::Json => report::print_json(&installed),
-        Output::Text if global.quiet => Ok(()),
-        Output::Text => report::print(&installed.to_string()),
+impl Installed {
+    /// Drops the advice with this label, which the caller has followed.
+    pub fn drop_advice(&mut self, label: &str) {
+        self.lines.retain(|(own, _)| *own != label);
     }
+
+    /// Prints how to use the installation.
+    ///
+    /// # Errors
+    /// Standard output cannot be written.
+    pub fn print(&self, output: Output, global: &Global) -> Result<(), Failure> {
+        match output {
+            Output::Json => report::print_json(self),
+            Output::Text if global.quiet => Ok(()),
+            Output::Text => report::print(&self.to_string()),
+        }
+    }
+}
+
+pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
+    carry_out_live(&args, global).await?.print(args.run.output.output, global)
+}
+
+async fn carry_out_live(args: &InitArgs, global: &Global) -> Result<Installed, Failure> {
+    let run = async |reporter| carry_out(args, global, reporter).await;
+    told(&args.run, global, run).await
 }
 
 async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<Installed, Failure> {
@@ -141,6 +209,7 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         fields.extend(next.fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
         lines.extend(next.lines);
     }
+    lines.extend(global.platform.notices(&wanted.values).into_iter().map(|notice| ("note", notice)));
     lines.extend(instructions.into_iter().map(|line| ("dns", line)));
     let (namespace, counts) = (rendered.operator_namespace, plan.counts());
     Ok(Installed { profile: settings.profile, image: settings.image, namespace, dns_records, fields, counts, lines })

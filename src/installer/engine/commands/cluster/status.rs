@@ -41,15 +41,18 @@ pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure
     };
     let Some(record) = wanted.record else { return Err(Failure::silent(Code::NotReady)) };
     let drill = wanted.values.get("drill") == Some(&json!(true));
+    let notices = global.platform.notices(&wanted.values);
     let installation = Installation::of(wanted.rendered, wanted.settings);
     let mut status = install::status(&cluster, &installation, &record).await.map_err(session::failure)?;
     if exported {
         status.drift.retain_mut(departs_from_export);
     }
+    let mut text = text(&status, exported);
+    text.extend(notices.iter().map(|notice| format!("note: {notice}\n")));
     match args.output.output {
-        Output::Json => report::print_json(&Told { status: &status, exported, drill })?,
-        Output::Text if drill => report::print(&format!("{DRILL}\n{}", text(&status, exported)))?,
-        Output::Text => report::print(&text(&status, exported))?,
+        Output::Json => report::print_json(&Told { status: &status, exported, drill, notices })?,
+        Output::Text if drill => report::print(&format!("{DRILL}\n{text}"))?,
+        Output::Text => report::print(&text)?,
     }
     if status.is_ready() { Ok(()) } else { Err(Failure::silent(Code::NotReady)) }
 }
@@ -76,6 +79,8 @@ struct Told<'a> {
     exported: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     drill: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notices: Vec<String>,
 }
 
 /// The answer where nothing says what shall be there.

@@ -25,9 +25,13 @@ pub(super) fn render(resolved: &Resolved, global: &Global) -> Result<Rendered, F
     let mut profile = resolved.profile.clone();
     profile.runlevels.entry(level).or_default().push(component.to_owned());
     let mut rendered = args.render(global, &profile, values)?;
+    crate::cli::bundle::warn(global, rendered.own_images.warnings_with(values));
     let built_in = rendered.built_in();
     for warning in global.platform.of(&built_in).flat_map(|on| (on.family.warnings)(&built_in)) {
         report::message(global, &format!("warning: {warning}"));
+    }
+    for notice in global.platform.notices(values) {
+        report::message(global, &format!("note: {notice}"));
     }
     if rendered.declarations().is_empty() {
         rendered.objects.retain(|object| object.component != component);

@@ -15,6 +15,7 @@ use super::pins::ImageStore;
 use super::text;
 use crate::collect::host;
 use crate::image::{self, Executables};
+use crate::k3s;
 
 /// The program that made a cluster, and how it loads an archive.
 #[derive(Debug)]
@@ -49,6 +50,7 @@ impl Tool {
         }
         // It imports into the node that it runs on.
         let (program, words) = distribution.importer(node).filter(|_| nodes.len() == 1 && host::is_here(node))?;
+        let program = if program == "k3s" { k3s::installer::command() } else { program };
         Some(tool(&program, &words))
     }
 

@@ -157,7 +157,7 @@ impl<'a> Follower<'a> {
 
 /// Only a wildcard answers for it, and no resolver remembers that it did not exist a moment ago.
 #[expect(clippy::disallowed_methods, reason = "a random name is resolved")]
-fn fresh_label() -> String {
+pub(super) fn fresh_label() -> String {
     let mut random = [0; 6];
     // Without randomness the wait is only longer.
     let _ = getrandom::fill(&mut random);

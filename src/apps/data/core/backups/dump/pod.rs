@@ -76,5 +76,7 @@ fn container(
         // A step with access to the backup location must not run the copy of the agent that other steps can change.
         None => Container { command: None, ..agent_step("dump", step, &config.image, resources) },
     };
-    Container { env: Some(vec![order_variable(ORDER, &task.order)]), volume_mounts: Some(mounts), ..container }
+    let mut env = vec![order_variable(ORDER, &task.order)];
+    env.extend(location::recipient_variable(&task.order.place));
+    Container { env: Some(env), volume_mounts: Some(mounts), ..container }
 }

@@ -180,6 +180,7 @@ fn volumes(secret: &str, kind: Kind, step: &str) -> Vec<Volume> {
 
 fn container(step: &str, image: &str, order: &Order, resources: &ResourceRequirements) -> Container {
     let mounts = vec![read_only_mount("work", WORK), mount("scratch", SCRATCH), read_only_mount("secrets", SECRETS)];
-    let env = vec![pod::order_variable(ORDER, order)];
+    let mut env = vec![pod::order_variable(ORDER, order)];
+    env.extend(location::recipient_variable(&order.place));
     Container { env: Some(env), volume_mounts: Some(mounts), ..pod::agent_step("restic", step, image, resources) }
 }

@@ -47,7 +47,17 @@ fn server() -> Observed {
         caches: [("p1".into(), "shop".into())].into(),
         disks: vec![from_value(&disk).unwrap()],
         samples: from_value(&samples).unwrap(),
+        backup_bytes: None,
     }
+}
+
+#[test]
+fn local_backups_are_an_item_and_no_longer_part_of_the_rest() {
+    let usage = account(&Observed { backup_bytes: Some(53), ..server() }, Vec::new());
+    let bytes = |kind: &str, name: &str| {
+        usage.items.iter().find(|it| it.kind == kind && it.name == name).and_then(|it| it.amounts.disk_bytes)
+    };
+    assert_eq!([bytes("backups", "/var/lib/bko-backups"), bytes("other", "one")], [Some(53), Some(100)]);
 }
 
 #[test]

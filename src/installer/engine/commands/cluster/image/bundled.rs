@@ -79,6 +79,31 @@ impl AirGap {
         Ok(Some(Self { archive, registry: flags.registry.clone(), own_copy }))
     }
 
+    /// The part of [`check`](Self::check) that needs no cluster: the bundle has the images of these values.
+    pub(in crate::commands::cluster) fn require_complete(
+        &self,
+        global: &Global,
+        asked: &BundleArgs,
+        (values, rendered): (&Values, &Rendered),
+    ) -> Result<(), Failure> {
+        let needed = self.needed(global, asked, values, rendered)?;
+        require_images(&self.archive.contents, self.registry.as_deref(), &needed, true).map(drop)
+    }
+
+    fn needed(
+        &self,
+        global: &Global,
+        asked: &BundleArgs,
+        values: &Values,
+        rendered: &Rendered,
+    ) -> Result<Vec<ListedImage>, Failure> {
+        let mut listed = images::all(asked.bundle(global)?, values, rendered);
+        // The run itself pushes our image to the value `images.repository`.
+        let is_pushed = values.repository().is_some();
+        listed.retain(|image| !(image.is_own && is_pushed) && self.own_copy.as_ref() != Some(&image.reference));
+        Ok(listed)
+    }
+
     /// Checks that the bundle fits the nodes and the values. `is_lenient` lets pass what the nodes may handle by themselves.
     pub async fn check(
         self,
@@ -94,10 +119,7 @@ impl AirGap {
         }
         let nodes = nodes(cluster).await.map_err(session::failure)?;
         require_architectures(&self.archive.contents.architectures, &nodes, is_lenient)?;
-        let mut listed = images::all(asked.bundle(global)?, values, rendered);
-        // The run itself pushes our image to the value `images.repository`.
-        let is_pushed = values.repository().is_some();
-        listed.retain(|image| !(image.is_own && is_pushed) && self.own_copy.as_ref() != Some(&image.reference));
+        let listed = self.needed(global, asked, values, rendered)?;
         for message in require_images(&self.archive.contents, self.registry.as_deref(), &listed, is_lenient)? {
             cluster.report(Event::Warning { message });
         }

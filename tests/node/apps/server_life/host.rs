@@ -1,15 +1,28 @@
 //! What the platform needs of k3s and its container runtime.
 
 use anyhow::{Result, ensure};
-use bko_testkit::eventually;
+use bko_testkit::{eventually, k3s};
 use serde_json::json;
 
-use super::page;
+use crate::apps::server::page;
+use bko_testkit::apps::internet::DOMAIN;
 use bko_testkit::apps::world::{World, mentions, write};
 
 const IMAGES: &str = "k3s ctr images";
 const KUBELET_SETTINGS: [&str; 4] =
     ["systemReserved", "imageGCHighThresholdPercent", "singleProcessOOMKill", "podPidsLimit"];
+
+pub(super) async fn a_stock_k3s_is_refused(world: &World) -> Result<()> {
+    k3s::add_traefik(&world.node).await?;
+    let look =
+        "kubectl get namespaces,crds,clusterroles,configmaps,secrets,leases -A -o name; k3s ctr -n k8s.io images ls -q";
+    let before = world.sh("", look).await?;
+    let line = world.server_line(&format!("--set apps.routing.domain={DOMAIN}"));
+    mentions(&world.sh("", &format!("! {line}")).await?, &["Traefik", "cluster prepare"])?;
+    let after = world.sh("", look).await?;
+    ensure!(after == before, "it has written before it refused:\n{after}");
+    Ok(())
+}
 
 /// For a stock k3s. The running kubelet shows that it has taken the settings.
 pub(super) async fn prepare_adds_what_check_misses(world: &World) -> Result<()> {

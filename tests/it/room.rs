@@ -127,7 +127,7 @@ fn reserved(pod: &Value) -> i128 {
     steps.into_iter().map(request).fold(running, i128::max)
 }
 
-/// The same for a workload that the controller of add-ons makes, by the snapshot that pins it.
+/// The MiB that a workload of the controller of add-ons reserves, by the snapshot that pins it.
 fn reserved_in(snapshot: &str, kind: &str) -> i128 {
     let text = std::fs::read_to_string(format!("src/apps/data/core/tests/snapshots/{snapshot}.snap")).unwrap();
     let writes: Value = serde_yaml::from_str(text.splitn(3, "---\n").last().unwrap()).unwrap();

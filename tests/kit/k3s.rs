@@ -74,7 +74,7 @@ pub fn choose() {
     choose_size(Size::default());
 }
 
-/// The same for a server of another size. The first choice stays.
+/// Chooses the k3s node with a server of this size. The first choice stays.
 pub fn choose_size(size: Size) {
     CHOSEN.get_or_init(|| size);
 }

@@ -102,7 +102,7 @@ impl<T: Tier> Test<T> {
         self.on_k3s_with(k3s::Size::default())
     }
 
-    /// The same on a server of this size.
+    /// It runs alone on a k3s node of this size.
     pub fn on_k3s_with(self, size: k3s::Size) -> Self {
         Self { k3s: Some(size), ..self.alone() }
     }

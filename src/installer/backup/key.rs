@@ -40,7 +40,7 @@ pub(crate) fn exported() -> Option<Credentials> {
     Credentials::from_env().filter(|key| !key.key().trim().is_empty() && !key.secret().trim().is_empty())
 }
 
-/// The same, for a command that cannot do without it.
+/// The key in the environment, for a command that cannot do without it.
 pub(crate) fn required() -> Result<Credentials, Failure> {
     exported().ok_or_else(|| {
         usage("no access key is set for the bucket").hint("export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")

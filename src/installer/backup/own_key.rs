@@ -60,7 +60,7 @@ pub(crate) async fn read(installation: &Installation) -> Result<Identity> {
     read_in(&installation.client, &installation.rendered.operator_namespace).await
 }
 
-/// The same, given the operator's namespace.
+/// Reads the stored key from the operator's namespace.
 pub(crate) async fn read_in(client: &Client, namespace: &str) -> Result<Identity> {
     let secret = api::get(client, &path(namespace)).await?;
     secret.as_ref().and_then(identity_of).with_context(|| {

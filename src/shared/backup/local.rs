@@ -20,7 +20,7 @@ const TRIM_PERCENT: u64 = 75;
 const RESERVED_PERCENT: u64 = 5;
 /// The used share that no large backup may take the disk beyond.
 const LIMIT_PERCENT: u64 = 80;
-/// The same for a small one, so that logs and small databases keep their backups on a disk that others fill.
+/// The limit for a small backup, so that logs and small databases keep theirs on a disk that others fill.
 const SMALL_LIMIT_PERCENT: u64 = 88;
 /// A backup is small up to this fraction of the disk.
 const SMALL_DIVISOR: u64 = 200;

@@ -83,7 +83,7 @@ pub async fn oldest_dump(dumps: &Place) -> anyhow::Result<bool> {
     delete_oldest(dumps, Facts::of_dump).await
 }
 
-/// The same for the bases of a database, with the log that only the deleted one needs.
+/// Frees space by deleting an old base of a database, with the log that only that base needs.
 ///
 /// # Errors
 /// When the folder cannot be read or changed.

@@ -46,7 +46,7 @@ pub(super) struct Outside {
 }
 
 impl Answers {
-    /// Those of the command line.
+    /// The answers that the command line gives.
     pub(super) fn of(args: &SetupArgs) -> Result<Self, Failure> {
         let location = match &args.backup_url {
             Some(url) => Some(Location::Outside(Outside::new(url, &args.s3)?)),

@@ -55,7 +55,7 @@ fn listening(table: &str) -> Vec<u16> {
     listeners(table).map(|(port, _)| port).collect()
 }
 
-/// The same, each with the inode of its socket.
+/// The ports that are open to other machines, each with the inode of its socket.
 pub(crate) fn listeners(table: &str) -> impl Iterator<Item = (u16, &str)> {
     table.lines().filter_map(|line| {
         let mut fields = line.split_whitespace();

@@ -95,7 +95,7 @@ pub(super) fn generated(wanted: &[GeneratedSecret], live: &LiveSecrets) -> Resul
     Ok(objects.into_values().collect())
 }
 
-/// The same, with the values that the families compute from others.
+/// The generated Secrets, with the values that the families compute from others.
 pub(super) fn generated_and_derived(
     cluster: &Cluster,
     wanted: &[GeneratedSecret],

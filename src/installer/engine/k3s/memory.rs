@@ -10,7 +10,7 @@ const MOST_RESERVED_MIB: u128 = 768;
 /// The least that a server sold with 2 GB shows. The kernel and the firmware take a part of the advertised size.
 const LEAST_MIB: u128 = 1850;
 
-/// The same for 4 GB.
+/// The least that a server sold with 4 GB shows.
 const LEAST_REGULAR_MIB: u128 = 3400;
 
 /// A server's memory, as its kernel reports it.

@@ -43,7 +43,7 @@ impl Release {
         format!("timeout 15m {} | tee -a /run/bko/logs/setup.log", at_a_terminal(&line))
     }
 
-    /// The same, but the download of the archive has some wrong bytes.
+    /// The pasted command, with a download of the archive that has some wrong bytes.
     pub(super) fn pasted_with_damage(&self, flags: &str) -> String {
         format!("export BKO_RELEASES_URL={}/damaged; {}", self.url(), self.pasted(flags))
     }

@@ -124,7 +124,9 @@ pub(crate) async fn run(args: &LocationArgs, contributors: &[Contributor], globa
     if let Some(path) = recovery_file {
         text += &format!("\nwrote {}; keep it away from this server, in place of any earlier one", path.display());
     }
-    if !is_there && !old_url.is_empty() && !(has_left_backups && Coverage::of(old_url) == Coverage::OwnDisk) {
+    let has_moved = !is_there && !old_url.is_empty();
+    let is_named_below = has_left_backups && Coverage::of(old_url) == Coverage::OwnDisk;
+    if has_moved && !is_named_below {
         text += &format!("\nthe earlier backups stay in {old_url} until you delete them");
     }
     text.extend(earlier_local_bytes.map(left_behind));

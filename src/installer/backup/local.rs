@@ -12,7 +12,7 @@ use bko_core::profile::Values;
 use serde_json::Value;
 
 /// The group of the pods that write backups.
-const GROUP: u32 = 65532;
+pub(crate) const GROUP: u32 = 65532;
 /// Where k3s keeps volumes and databases.
 const K3S_DATA: &str = "/var/lib/rancher/k3s";
 

@@ -1,5 +1,6 @@
 //! A backup location that an installation may move to: its values, and its test. IO: that location.
 
+mod access;
 pub(crate) mod command;
 pub(crate) mod form;
 mod verified;
@@ -74,6 +75,9 @@ impl Candidate {
         // No reader of backups looks at the files of this folder.
         let folder = self.root.below("installations")?;
         let name = format!("test-{}", Clock::default().now().as_nanosecond());
+        if self.s3.is_none() {
+            access::require_for_jobs(&self.url, &name).await?;
+        }
         folder.put(&name, name.as_bytes()).await?;
         let read = read_back(&folder, &name).await;
         let deleted = folder.delete(&name).await;
@@ -176,6 +180,9 @@ async fn other_installation(root: &Place, own: Option<&str>) -> Result<Option<St
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{Permissions, set_permissions};
+    use std::os::unix::fs::PermissionsExt as _;
+
     use bko_backup::MARKER;
     use bko_backup::owner::Writer;
 
@@ -188,6 +195,7 @@ mod tests {
     #[tokio::test]
     async fn a_location_passes_only_for_the_installation_that_owns_its_backups() {
         let folder = tempfile::Builder::new().prefix("location").tempdir().unwrap();
+        set_permissions(folder.path(), Permissions::from_mode(0o777)).unwrap();
         let candidate = Candidate::from_flags(folder.path().to_str().unwrap(), &S3Flags::default()).unwrap();
         assert!(problem(&candidate, None).await.contains("is not mounted"));
         Place::folder(folder.path()).put(MARKER, b"").await.unwrap();

@@ -109,13 +109,16 @@ pub(crate) async fn run(args: &LocationArgs, contributors: &[Contributor], globa
     }
     report::message(global, &passed);
 
-    switch(args, global, &candidate, &old, &found).await?;
+    if let Err(failure) = switch(args, global, &candidate, &old, &found).await {
+        // `cluster init` can fail after it has recorded the new values.
+        let Ok((now, _)) = args.installed(global).await else { return Err(failure) };
+        let has_changed = candidate.is_at(now.text("backup.url"), now.text("backup.endpoint"));
+        return Err(if has_changed { unfinished(failure, location) } else { failure });
+    }
 
-    let (new, _) = args.installed(global).await?;
-    let recovery_file = back_up(args, contributors, global, &new).await.inspect_err(|_| {
-        let notice = "but the move is not finished; run the same command again";
-        report::complain(&format!("warning: backups now go to {location}, {notice}"));
-    })?;
+    let (new, _) = args.installed(global).await.map_err(|failure| unfinished(failure, location))?;
+    let backed_up = back_up(args, contributors, global, &new).await;
+    let recovery_file = backed_up.map_err(|failure| unfinished(failure, location))?;
     // An earlier run may have left the folder, so this does not depend on the old location.
     let has_left_backups = !Path::new(location).starts_with(FOLDER) && Path::new(FOLDER).join("archives").exists();
     let earlier_local_bytes = has_left_backups.then(|| used_bytes(Path::new(FOLDER)));
@@ -131,6 +134,18 @@ pub(crate) async fn run(args: &LocationArgs, contributors: &[Contributor], globa
     }
     text.extend(earlier_local_bytes.map(left_behind));
     args.end(global, &Ended::Moved { location, recovery_file, earlier_local_bytes }, &text)
+}
+
+/// Adds to a failure that the installation already has the new location.
+fn unfinished(failure: Failure, location: &str) -> Failure {
+    let notice = format!("the backup location has already changed to {location}, but the move is not finished");
+    let error = match failure.error {
+        Some(error) => error.context(notice),
+        None => anyhow::Error::msg(notice),
+    };
+    let again = "run the same command again to finish the move";
+    let hint = failure.hint.map_or_else(|| again.to_owned(), |hint| format!("{hint}; then {again}"));
+    Failure { code: failure.code, error: Some(error), hint: Some(hint) }
 }
 
 /// The lines about the backups that stay on the server's own disk.
@@ -217,8 +232,9 @@ async fn back_up<'a>(
     let is_written = recovery::write(installation, &args.recovery_file).await?;
     if !late.is_empty() {
         let late = Vec::from_iter(late.iter().map(|data| format!("{} ({})", data.name, data.reason))).join("; ");
-        return Err(not_ready(format!("this data has no verified backup in the new location: {late}"))
-            .hint("`bko-install app backups --all` shows how each backup stands"));
+        let hint = "`bko-install app backups --all` shows how each backup stands; a failed one is retried only after a \
+                    delay, so fix its cause and start one now, for Postgres with `bko-install app pg backup NAME --app APP`";
+        return Err(not_ready(format!("this data has no verified backup in the new location: {late}")).hint(hint));
     }
     Ok(is_written.then_some(args.recovery_file.as_path()))
 }
@@ -226,6 +242,15 @@ async fn back_up<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_after_the_switch_says_that_the_location_has_changed() {
+        let failure = unfinished(not_ready("a dump has failed").hint("fix it"), "/mnt/nas");
+        assert_eq!(failure.code, bko_base::error::Code::NotReady);
+        let line = failure.into_problem().line();
+        assert!(line.starts_with("the backup location has already changed to /mnt/nas"), "{line}");
+        assert!(line.contains("a dump has failed; hint: fix it; then run the same command again"), "{line}");
+    }
 
     #[test]
     fn a_move_never_replaces_the_key_of_the_old_location() {

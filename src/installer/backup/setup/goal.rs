@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use bko_backup::local::{Coverage, FOLDER};
-use bko_base::error::{Failure, failed, refused};
+use bko_base::error::{Failure, failed, refused, usage};
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_base::network::ranges;
 use bko_core::plan::Progress;
-use bko_core::profile::Values;
+use bko_core::profile::{Source, Values};
 use bko_engine::cli::Global;
 use bko_engine::cli::bundle::{BundleArgs, Recorded};
 use bko_engine::commands::cluster::{InitArgs, Installed};
@@ -33,6 +33,7 @@ pub(super) const SERVER_PROFILES: [&str; 2] = ["server", "small-server"];
 pub(super) const ADDRESS: &str = "edge.publicAddress";
 const DOMAIN: &str = "apps.routing.domain";
 const LOCATION: &str = "backup.url";
+const ENDPOINT: &str = "backup.endpoint";
 
 /// What k3s's cluster has.
 #[derive(Default)]
@@ -172,9 +173,12 @@ impl Goal {
         let profile =
             choose_profile(args.init.bundle.profile.as_deref(), recorded.profile.as_deref(), machine.profile()?)?;
         self.init.bundle.profile = Some(profile.clone());
-        // The flags of `init` can answer the questions too. Their faults are found below.
+        // The flags of `init` can name the domain too. Their faults are found below.
         let flags = BundleArgs { bundle: None, ..self.init.bundle.clone() };
         let given = flags.resolve_quietly(global, recorded.clone(), "unused/image:v0").ok().map(|(_, values)| values);
+        if let Some(values) = &given {
+            self.refuse_conflicting_values(values, existing)?;
+        }
         let is_given = |name: &str| given.as_ref().is_some_and(|values| !own_text(values, name).is_empty());
         if args.is_interactive() && existing.installed.is_none() {
             if self.answers.domain.is_none() && !is_given(DOMAIN) {
@@ -217,6 +221,25 @@ impl Goal {
             findings.notes.push(format!("this accepts the terms of the certificate authority; {terms}"));
         }
         Ok(())
+    }
+
+    /// `given` has the installation's values and those of `init`'s flags, without setup's own answers.
+    fn refuse_conflicting_values(&self, given: &Values, existing: &Existing) -> Result<(), Failure> {
+        let answered = self.answers.location.as_ref().map(|location| match location {
+            Location::Local => FOLDER,
+            Location::Outside(outside) => outside.url.as_str(),
+        });
+        let present = existing.text(LOCATION);
+        require_same_location(own_text(given, LOCATION), present, answered)?;
+        let endpoint = own_text(given, ENDPOINT).trim_end_matches('/');
+        if present.starts_with("s3://") && endpoint != existing.text(ENDPOINT).trim_end_matches('/') {
+            return Err(location_is_kept(present, &format!("leave the value {ENDPOINT} as it is")));
+        }
+        let is_domain_set = given
+            .iter()
+            .any(|(name, value)| name == DOMAIN && matches!(value.source, Source::File { .. } | Source::Argument(_)));
+        let domain = if is_domain_set { own_text(given, DOMAIN) } else { "" };
+        require_same_domain(domain, self.answers.domain.as_deref())
     }
 
     async fn decide_location(
@@ -333,8 +356,40 @@ fn may_set_location(present: &str, wanted: &str) -> Result<bool, Failure> {
     if present.is_empty() || present.trim_end_matches('/') == wanted {
         return Ok(present.is_empty());
     }
-    Err(refused(format!("this server backs up to {present}, which setup does not replace"))
-        .hint("omit --backup-url and --local-backups; `bko-install cluster backup-location` moves the backups"))
+    Err(location_is_kept(present, "omit --backup-url and --local-backups"))
+}
+
+fn location_is_kept(present: &str, remedy: &str) -> Failure {
+    refused(format!("this server backs up to {present}, which setup does not replace"))
+        .hint(format!("{remedy}; `bko-install cluster backup-location` moves the backups"))
+}
+
+/// The value may only repeat the present location or the answered one, because no other is tested.
+fn require_same_location(value: &str, present: &str, answered: Option<&str>) -> Result<(), Failure> {
+    let (value, present) = (value.trim_end_matches('/'), present.trim_end_matches('/'));
+    if value == present {
+        return Ok(());
+    }
+    if !present.is_empty() {
+        return Err(location_is_kept(present, &format!("leave the value {LOCATION} as it is")));
+    }
+    if answered == Some(value) {
+        return Ok(());
+    }
+    Err(usage(format!("setup does not take the backup location from the value {LOCATION}"))
+        .hint("remove that value, and pass --backup-url, which tests the location"))
+}
+
+/// Refuses a value that contradicts the answer. An empty answer stands for no domain.
+fn require_same_domain(value: &str, answered: Option<&str>) -> Result<(), Failure> {
+    let flag = match answered {
+        None => return Ok(()),
+        Some(domain) if value.is_empty() || value == domain => return Ok(()),
+        Some("") => "--no-domain".to_owned(),
+        Some(domain) => format!("--domain {domain}"),
+    };
+    Err(usage(format!("the value {DOMAIN}={value} contradicts {flag}"))
+        .hint("remove that value, and choose with --domain or --no-domain"))
 }
 
 /// Finds now what would keep the last step from writing the recovery file.
@@ -384,6 +439,34 @@ mod tests {
             ("/mnt/nas", bucket, None),
         ] {
             assert_eq!(may_set_location(present, wanted).ok(), want, "{present} to {wanted}");
+        }
+    }
+
+    #[test]
+    fn a_value_neither_sets_nor_changes_the_location() {
+        for (value, present, answered) in [("", "", None), ("/mnt/a/", "/mnt/a", None), ("/mnt/a", "", Some("/mnt/a"))]
+        {
+            require_same_location(value, present, answered).unwrap();
+        }
+        for (value, present, answered, said) in [
+            ("/other", FOLDER, None, "cluster backup-location"),
+            ("", FOLDER, None, "cluster backup-location"),
+            ("/other", "", None, "--backup-url"),
+            ("/other", "", Some(FOLDER), "--backup-url"),
+        ] {
+            let hint = require_same_location(value, present, answered).unwrap_err().hint.unwrap();
+            assert!(hint.contains(said), "{hint}");
+        }
+    }
+
+    #[test]
+    fn a_value_may_not_contradict_the_domain() {
+        for (value, answered) in [("b.test", None), ("", Some("a.test")), ("a.test", Some("a.test"))] {
+            require_same_domain(value, answered).unwrap();
+        }
+        for (answered, flag) in [("a.test", "--domain a.test"), ("", "--no-domain")] {
+            let error = require_same_domain("b.test", Some(answered)).unwrap_err().into_problem().error;
+            assert!(error.ends_with(flag), "{error}");
         }
     }
 

@@ -214,6 +214,9 @@ impl Goal {
             domain => format!("for *.{domain}"),
         };
         self.step = format!("{verb} the profile {profile} {domain}, with backups in {location}");
+        if let Some((_, installation)) = &existing.installed {
+            findings.notes.extend(domain_change(own_text(&installation.values, DOMAIN), own_text(&values, DOMAIN)));
+        }
         findings.notes.extend(Coverage::of(location).warning());
         if values.get("edge.certificates.issuer").is_some_and(|issuer| issuer == "acme") && existing.installed.is_none()
         {
@@ -314,6 +317,12 @@ impl Goal {
 fn own_text<'a>(values: &'a Values, name: &str) -> &'a str {
     let text = values.get(name).and_then(Value::as_str).unwrap_or_default();
     if name == DOMAIN && text.ends_with(".sslip.io") { "" } else { text }
+}
+
+/// The plan's note if an installation's domain changes. An empty text stands for no domain.
+fn domain_change(old: &str, new: &str) -> Option<String> {
+    let below = if old.is_empty() { "sslip.io" } else { old };
+    (old != new).then(|| format!("the domain changes, so the present names below {below} stop working"))
 }
 
 /// A new installation would hide the backups that the restore needs. `begun` is the file of a restore that has not
@@ -468,6 +477,15 @@ mod tests {
             let error = require_same_domain("b.test", Some(answered)).unwrap_err().into_problem().error;
             assert!(error.ends_with(flag), "{error}");
         }
+    }
+
+    #[test]
+    fn the_plan_says_which_names_stop_working() {
+        for (old, new, below) in [("a.test", "b.test", "a.test"), ("a.test", "", "a.test"), ("", "b.test", "sslip.io")]
+        {
+            assert!(domain_change(old, new).unwrap().ends_with(&format!("below {below} stop working")));
+        }
+        assert_eq!([domain_change("a.test", "a.test"), domain_change("", "")], [None, None]);
     }
 
     #[test]

@@ -98,7 +98,8 @@ impl RecoveryFile {
             Ok(FORMAT) => {}
             Ok(2..) => bail!(hinted("it was written by a later release", "use that release, or a later one")),
             _ if key.is_some() => {
-                bail!(hinted("it has only a private key", "pass it as --identity, and the location as --from"))
+                let hint = "pass it to `bko-install cluster restore` as --identity, and the location as --from";
+                bail!(hinted("it has only a private key", hint))
             }
             _ => bail!(hinted("it is not a recovery file", "pass the file that `cluster recovery-file` wrote")),
         }
@@ -213,7 +214,7 @@ mod tests {
         let key = FORMAT_1.lines().last().unwrap();
         for (text, said) in [
             ("apiVersion: v1".to_owned(), "not a recovery file"),
-            (key.to_owned(), "--identity"),
+            (key.to_owned(), "cluster restore` as --identity"),
             (FORMAT_1.replace("format=1", "format=2"), "later release"),
             (FORMAT_1.replace(key, ""), "is missing"),
             (FORMAT_1.replace(key, &key[..60]), "cut off"),

@@ -83,7 +83,10 @@ async fn administrators_see_how_backups_stand(cluster: Arc<Cluster>) -> Result<(
     let (platform, namespace) = (console.installation.platform, "buildkit-operator");
     let page = async || anyhow::Ok(console.admin.call("GET /ui/backups", Value::Null).await?.body);
     ensure!(console.admin.get("/api/cluster/backups").await?["enabled"] == false);
-    ensure!(page().await?.contains("backup.url=s3://BUCKET/PREFIX"), "it does not say how to switch them on");
+    ensure!(
+        page().await?.contains("cluster backup-location s3://BUCKET/PREFIX"),
+        "it does not say how to switch them on"
+    );
 
     // The console's own account can read every state. Only the admin token's second factor is unknown.
     let guide = console.admin.get("/api/setup-guide").await?;

@@ -11,6 +11,7 @@ pub(crate) const BACKUP: Extension = Extension {
     health: bko_backup_cluster::health,
     next_steps: bko_backup_cluster::next_steps,
     notice: bko_backup_cluster::coverage_notice,
+    trouble: bko_backup_cluster::trouble,
     ..Extension::new(bko_backup_cluster::FAMILY)
 };
 

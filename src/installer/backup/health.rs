@@ -1,7 +1,9 @@
-//! What `cluster check` and `cluster init` say of backups.
+//! What `cluster check`, `cluster status` and `cluster init` say of backups.
 
+use bko_base::clock::Clock;
+use bko_base::printable;
 use bko_core::manifest::Rendered;
-use bko_core::preflight::{Check, Finding};
+use bko_core::preflight::{Check, CheckStatus, Finding};
 use bko_core::profile::Values;
 use bko_engine::cli::platform::{Health, NextSteps};
 use bko_engine::cluster::Cluster;
@@ -54,6 +56,26 @@ pub fn health<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
             Err(error) => BACKUP.warn(format!("backups were not checked: {error:#}"), "run the check again"),
         };
         Ok([verdict].into_iter().chain(of_location).chain(of_key).collect())
+    })
+}
+
+/// What `cluster status` says while backups are failing or overdue.
+pub fn trouble<'a>(cluster: &'a Cluster, rendered: &'a Rendered) -> LocalBoxFuture<'a, Option<String>> {
+    Box::pin(async move {
+        match status_and_warning(&cluster.client(), &rendered.operator_namespace).await {
+            Ok((status, _)) => failure_notice(&status, Clock::default().now()),
+            Err(error) => Some(format!("backups were not checked: {error:#}")),
+        }
+    })
+}
+
+fn failure_notice(status: &Status, now: Timestamp) -> Option<String> {
+    let finding = judge(status, now);
+    (finding.verdict == CheckStatus::Fail).then(|| {
+        format!(
+            "backups are failing, so the loss of this server may not be covered: {}; see `bko-install cluster check`",
+            printable::line(&finding.message, 2000)
+        )
     })
 }
 
@@ -149,5 +171,19 @@ mod tests {
         let finding = judged(&["the history", "a dump"]);
         assert!(finding.verdict == Warn && finding.message.ends_with("is missing the history; a dump"), "{finding:?}");
         assert_eq!(judged(&[]).verdict, Ok);
+    }
+
+    #[test]
+    fn the_status_says_when_archives_or_saves_fail() {
+        let (now, error) = (Timestamp::UNIX_EPOCH, Some("no such bucket".to_owned()));
+        let good = Status { outcome: Outcome { last_success: Some(now), ..Outcome::default() }, ..Status::default() };
+        assert_eq!([failure_notice(&good, now), failure_notice(&Status::default(), now)], [None, None]);
+        let (mut archive, mut save) = (good.clone(), good);
+        archive.outcome.last = Some(Attempt { started: now, finished: Some(now), error: error.clone() });
+        save.changes.error = error;
+        for status in [archive, save] {
+            let notice = failure_notice(&status, now).unwrap();
+            assert!(notice.contains("may not be covered") && notice.contains("no such bucket"), "{notice}");
+        }
     }
 }

@@ -41,7 +41,7 @@ pub use contract::{
 };
 pub use family::FAMILY;
 pub use flags::InstallationArgs;
-pub use health::{absence, health, next_steps};
+pub use health::{absence, health, next_steps, trouble};
 pub use installation::Installation;
 pub use key::KeyArgs;
 pub use keys::homes;

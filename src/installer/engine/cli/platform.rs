@@ -85,6 +85,8 @@ pub struct Extension {
     /// A risk that `cluster init`, `cluster status` and `export` name. It is also asked for an installation without the
     /// family.
     pub notice: fn(&Values) -> Option<String>,
+    /// A present failure that `cluster status` names, because the readiness of objects does not show it.
+    pub trouble: for<'a> fn(&'a Cluster, &'a Rendered) -> LocalBoxFuture<'a, Option<String>>,
 }
 
 impl Extension {
@@ -99,6 +101,7 @@ impl Extension {
             health: |_, _| Box::pin(async { Ok(Vec::new()) }),
             next_steps: |_, _, _| Box::pin(async { NextSteps::default() }),
             notice: |_| None,
+            trouble: |_, _| Box::pin(async { None }),
         }
     }
 }

@@ -41,7 +41,10 @@ pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure
     };
     let Some(record) = wanted.record else { return Err(Failure::silent(Code::NotReady)) };
     let drill = wanted.values.get("drill") == Some(&json!(true));
-    let notices = global.platform.notices(&wanted.values);
+    let mut notices = global.platform.notices(&wanted.values);
+    for extension in global.platform.of(&wanted.rendered).filter(|_| !drill) {
+        notices.extend((extension.trouble)(&cluster, &wanted.rendered).await);
+    }
     let installation = Installation::of(wanted.rendered, wanted.settings);
     let mut status = install::status(&cluster, &installation, &record).await.map_err(session::failure)?;
     if exported {

@@ -153,6 +153,24 @@ fn a_location_without_recipients_gets_a_key_whose_seed_no_data_job_can_mount() {
 }
 
 #[test]
+fn the_reader_of_a_folder_tells_an_unreadable_one_from_one_that_is_not_mounted() {
+    let template = include_str!("../../manifests/backup-reader/reader.yaml.j2");
+    let lines = template.lines().filter_map(|line| line.strip_prefix("  '")?.strip_suffix("',"));
+    let script = Vec::from_iter(lines).join("; ");
+    let check = |folder: &std::path::Path| {
+        let script = script.replace("/srv/folder", folder.to_str().unwrap());
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.env("LC_ALL", "C").args(["-c", &script, "/mnt/nas"]).output().unwrap();
+        (output.status.success(), String::from_utf8(output.stdout).unwrap())
+    };
+    let folder = tempfile::tempdir().unwrap();
+    assert!(matches!(check(folder.path()), (false, said) if said.contains("/mnt/nas is not mounted")));
+    let marker = tempfile::Builder::new().prefix("BKO-BACKUP").rand_bytes(0).tempfile_in(folder.path()).unwrap();
+    assert_eq!(check(folder.path()), (true, String::new()));
+    assert!(matches!(check(marker.path()), (false, said) if said.contains("/mnt/nas cannot be read")));
+}
+
+#[test]
 fn apps_are_told_that_the_loss_of_the_server_is_not_covered_until_the_location_is_outside() {
     for (profile, url, said) in [
         ("server", "", Some("nothing is backed up")),

@@ -83,8 +83,10 @@ async fn open(context: &Context) -> Result<Place> {
     let (folder, url) = (Place::s3(&format!("s3://{FOLDER_BUCKET}"), settings)?, &config.url);
     let is_mounted =
         folder.has(MARKER).await.inspect_err(|error| tracing::warn!("cannot read {url}: {}", one_line(error)));
-    let unmounted = format!("the folder {url} is not mounted, or the pod that reads it is not running");
-    ensure!(is_mounted.unwrap_or(false), hinted(unmounted, "`bko-install cluster check` shows which"));
+    // The pod that reads the folder stops answering for each of these causes.
+    let causes = "its permissions are wrong, it is not mounted, or the pod bko-backup-reader is not running";
+    let hint = "`bko-install cluster backup-location --dry-run FOLDER` on the server tests the folder";
+    ensure!(is_mounted.unwrap_or(false), hinted(format!("the folder {url} cannot be read: {causes}"), hint));
     Ok(folder)
 }
 

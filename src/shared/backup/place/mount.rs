@@ -25,18 +25,18 @@ struct Unmounted(PathBuf, io::Error);
 
 impl fmt::Display for Unmounted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the folder {} is not mounted on this machine: ", self.0.display())?;
-        match self.1.kind() {
-            ErrorKind::NotFound => write!(f, "the file {MARKER} is missing")?,
-            _ => write!(f, "{}", self.1)?,
+        let (folder, cause) = (self.0.display(), &self.1);
+        if cause.kind() != ErrorKind::NotFound {
+            return write!(f, "the folder {folder} cannot be read: {cause}; hint: check its disk or network share");
         }
+        write!(f, "the folder {folder} is not mounted on this machine: the file {MARKER} is missing")?;
         write!(f, "; hint: mount the folder on the server, and run commands there; a new folder needs that empty file")
     }
 }
 
 impl std::error::Error for Unmounted {}
 
-/// Whether the cause is a folder that is not mounted. A container does not see a later mount, so only a new one helps.
+/// Whether the cause is a folder whose mount is missing or broken. Only a new container sees a later mount.
 pub fn is_unmounted(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| cause.is::<Unmounted>())
 }

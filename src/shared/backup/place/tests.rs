@@ -116,6 +116,14 @@ async fn a_folder_that_is_not_mounted_is_neither_empty_nor_written() {
 }
 
 #[tokio::test]
+async fn a_folder_that_cannot_be_read_is_not_called_unmounted() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let error = Place::mounted(file.path(), "/mnt/nas").list().await.unwrap_err();
+    let said = format!("{error:#}");
+    assert!(is_unmounted(&error) && said.contains("/mnt/nas cannot be read") && !said.contains("mounted"), "{said}");
+}
+
+#[tokio::test]
 async fn what_is_written_into_a_mounted_folder_has_its_permissions() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join(MARKER), "").unwrap();

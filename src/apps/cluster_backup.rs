@@ -41,6 +41,7 @@ pub const BACKUP: Contributor = Contributor {
     save_changes: Some(|installation| Box::pin(save::contribution(installation, save::Scope::Changes))),
     observe: |installation| Box::pin(save::observe(installation)),
     unverified: |installation| Box::pin(unverified::list(installation)),
+    retry: |installation| Box::pin(unverified::retry(installation)),
     trim: |root| Box::pin(trim::oldest(root)),
     project_path: |name| Some(format!("/apis/{API_VERSION}/namespaces/{}/apps/{name}", project::namespace(name))),
     leases: |_| vec![ObjectId::new("coordination.k8s.io", "v1", "Lease", Some(NAMESPACE), MANAGER)],

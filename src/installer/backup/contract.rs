@@ -42,6 +42,8 @@ pub struct Contributor {
     pub observe: for<'a> fn(&'a Installation) -> LocalBoxFuture<'a, Result<Vec<Saved>>>,
     /// Its data that a controller backs up, and that has no verified backup in the installation's location yet.
     pub unverified: for<'a> fn(&'a Installation) -> LocalBoxFuture<'a, Result<Vec<Unverified>>>,
+    /// Asks its controller to repeat now each backup of that data which has failed.
+    pub retry: for<'a> fn(&'a Installation) -> LocalBoxFuture<'a, Result<()>>,
     /// Deletes the oldest backups of its data from a location that is short of space, at most one of each series and
     /// never its newest verified one. Returns how many.
     pub trim: for<'a> fn(&'a Place) -> LocalBoxFuture<'a, Result<usize>>,
@@ -79,6 +81,7 @@ impl Contributor {
             save_changes: None,
             observe: |_| Box::pin(async { Ok(Vec::new()) }),
             unverified: |_| Box::pin(async { Ok(Vec::new()) }),
+            retry: |_| Box::pin(async { Ok(()) }),
             trim: |_| Box::pin(async { Ok(0) }),
             project_path: |_| None,
             leases: |_| Vec::new(),
@@ -101,7 +104,7 @@ pub struct Unverified {
     pub name: String,
     /// Why it has no verified backup.
     pub reason: String,
-    /// Whether its backup is under way or still to come, and has not failed.
+    /// Whether its backup is under way or still to come. A failed one counts only while it is repeated.
     pub is_pending: bool,
 }
 

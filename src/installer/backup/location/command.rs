@@ -117,6 +117,12 @@ pub(crate) async fn run(args: &LocationArgs, contributors: &[Contributor], globa
     }
 
     let (new, _) = args.installed(global).await.map_err(|failure| unfinished(failure, location))?;
+    // After a change of the location, the controllers begin all backups by themselves.
+    if is_there {
+        for contributor in contributors.iter().filter(|it| new.rendered.families.contains(it.family)) {
+            (contributor.retry)(&new).await.map_err(|error| unfinished(error.into(), location))?;
+        }
+    }
     let backed_up = back_up(args, contributors, global, &new).await;
     let recovery_file = backed_up.map_err(|failure| unfinished(failure, location))?;
     // An earlier run may have left the folder, so this does not depend on the old location.
@@ -232,8 +238,7 @@ async fn back_up<'a>(
     let is_written = recovery::write(installation, &args.recovery_file).await?;
     if !late.is_empty() {
         let late = Vec::from_iter(late.iter().map(|data| format!("{} ({})", data.name, data.reason))).join("; ");
-        let hint = "`bko-install app backups --all` shows how each backup stands; a failed one is retried only after a \
-                    delay, so fix its cause and start one now, for Postgres with `bko-install app pg backup NAME --app APP`";
+        let hint = "fix the cause, which `bko-install app backups --all` shows";
         return Err(not_ready(format!("this data has no verified backup in the new location: {late}")).hint(hint));
     }
     Ok(is_written.then_some(args.recovery_file.as_path()))

@@ -18,7 +18,7 @@ use crate::ops::{Outcome, usage};
 const DATA: Check = Check::new(410, "data");
 /// How many pieces a finding names.
 const SHOWN: usize = 5;
-/// The JSON has the whole text.
+/// A longer text is repeated in full below the table.
 const DETAIL_WIDTH: usize = 160;
 
 /// The exit code is 1 unless all is safe.
@@ -46,11 +46,18 @@ fn report(all: &[Piece]) -> String {
     let verdict = match open.iter().filter(|one| one.state != State::Off).min_by_key(|one| one.kind == ARCHIVE) {
         _ if all.is_empty() => return "There is no data to back up.".into(),
         _ if open.is_empty() => "Everything is safe.".into(),
+        Some(first) if first.kind != ARCHIVE && first.state == State::Failed => {
+            format!("{count} Fix the cause, then run `{}`.", first.command)
+        }
         Some(first) if first.kind != ARCHIVE => format!("{count} Run `{}`.", first.command),
         Some(first) => format!("{count} Ask an administrator with a kubeconfig to run `{}`.", first.command),
         None => count,
     };
-    format!("{}\n\n{verdict}", rows.trim_end())
+    let causes = all.iter().filter(|one| one.detail.chars().count() > DETAIL_WIDTH).map(|one| {
+        let project = one.project.as_ref().map(|project| format!("{project}/")).unwrap_or_default();
+        printable::line(&format!("{} {project}{}: {}", one.kind, one.name, one.detail), usize::MAX)
+    });
+    Vec::from_iter([rows.trim_end().to_owned()].into_iter().chain(causes).chain([verdict])).join("\n\n")
 }
 
 pub(crate) async fn health(cluster: &Cluster, rendered: &Rendered) -> Vec<Finding> {
@@ -80,7 +87,7 @@ fn judge(all: &[Piece]) -> Option<Finding> {
         format!("{} {}/{} ({})", one.kind, cell(one.project.as_ref()), one.name, printable::line(&one.detail, 200))
     }));
     let more = if bad.len() > SHOWN { format!(" and {} more", bad.len() - SHOWN) } else { String::new() };
-    let hint = format!("`{}` shows the details, and `bko-install app backups --all` lists all data", first.command);
+    let hint = format!("`bko-install app backups --all` shows each cause in full; then run `{}`", first.command);
     Some(DATA.fail(format!("data is not safe: {}{more}", named.join(", ")), hint))
 }
 
@@ -152,5 +159,13 @@ mod tests {
         assert!(report(&[archive.clone(), piece("Postgres", State::Waiting)]).ends_with("Run `more`."));
         assert!(report(&[archive]).ends_with("with a kubeconfig to run `archive`."));
         assert_eq!(end([State::Off, State::Off]), "Not safe: 2 of 2.");
+    }
+
+    #[test]
+    fn the_report_has_the_whole_cause_of_a_failure() {
+        let detail = format!("{}: no such bucket", "step ".repeat(DETAIL_WIDTH));
+        let said = report(&[Piece { detail, ..piece("Postgres", State::Failed) }]);
+        assert!(said.contains("\n\nPostgres shop/one: step "), "{said}");
+        assert!(said.ends_with("no such bucket\n\nNot safe: 1 of 1. Fix the cause, then run `more`."), "{said}");
     }
 }

@@ -24,6 +24,7 @@ const NO_LOCATION: &str = "the installation has no backup location; ask an admin
 const SWITCHED_OFF: &str =
     "the installation backs up only databases; ask an administrator to set `backup.volumes=true`";
 const ONE_OF_BOTH: &str = "an administrator needs to set both `backup.url` and `backup.volumes=true`";
+const NO_DISK: &str = "its disk no longer exists; restore its backup under a new name";
 const FIRST: &str =
     "no backup has been verified since this data was created or restored, or since the backup location changed";
 
@@ -158,9 +159,7 @@ impl Judge<'_> {
             _ if is_opted_out => excluded("backups are disabled"),
             (_, Some(why)) => (State::Off, why.into()),
             _ if reason.is_none() && self.place.is_none() => (State::Off, ONE_OF_BOTH.into()),
-            _ if reason == Some("NoData") && had_data => {
-                (State::Failed, "its disk no longer exists; restore its backup under a new name".into())
-            }
+            _ if reason == Some("NoData") && had_data => (State::Failed, NO_DISK.into()),
             _ if reason == Some("NoData") => excluded("no disk has been created yet"),
             _ => {
                 let is_proved = proved_at.is_some();
@@ -185,7 +184,8 @@ impl Judge<'_> {
     }
 
     fn piece(&self, kind: DataKind, name: &str, proved_at: Option<Time>, (state, detail): Verdict) -> Piece {
-        let verb = if detail == FIRST { "backup" } else { "backups" };
+        let needs_backup = detail == FIRST || (matches!(state, State::Failed | State::Overdue) && detail != NO_DISK);
+        let verb = if needs_backup { "backup" } else { "backups" };
         let command = format!("bko-install app {} {verb} {name} --app {}", kind.verb(), self.project);
         let project = Some(self.project.clone());
         Piece { project, kind: kind.to_string(), name: name.into(), state, proved_at, detail, command, since: None }

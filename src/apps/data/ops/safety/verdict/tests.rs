@@ -156,3 +156,11 @@ fn a_new_copy_of_a_volume_blames_the_app_only_if_there_is_none() {
     assert_eq!(detail(Some(&App::default())), "the restore is about to start");
     assert!(detail(None).ends_with("only while its app exists"));
 }
+
+#[test]
+fn a_failed_backup_is_to_be_taken_again_and_not_listed() {
+    let judge = Judge { project: "shop".into(), app: None, place: None, now: hour(0) };
+    let command = |state, why: &str| judge.piece(DataKind::Postgres, "db", None, (state, why.into())).command;
+    assert_eq!([command(Failed, "why"), command(Overdue, "why")], ["bko-install app pg backup db --app shop"; 2]);
+    assert_eq!([command(Failed, NO_DISK), command(Proved, "")], ["bko-install app pg backups db --app shop"; 2]);
+}

@@ -95,7 +95,10 @@ pub fn next_steps<'a>(
 
 /// Warns of an installation without a place for backups. It is the check of a family whose data is nowhere else.
 pub fn absence<'a>(_: &'a Cluster, rendered: &'a Rendered) -> Health<'a> {
-    let warning = || BACKUP.warn("backups are not configured", "set backup.url as in docs/operate/backup.md");
+    let warning = || {
+        BACKUP
+            .warn("backups are not configured", "run `bko-install cluster backup-location`; see docs/operate/backup.md")
+    };
     Box::pin(async move { Ok(Vec::from_iter((!rendered.families.contains("backup")).then(warning))) })
 }
 

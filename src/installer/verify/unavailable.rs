@@ -7,7 +7,7 @@ type Reason = (&'static str, Option<&'static str>);
 
 pub(super) fn backups(config: &Config) -> Option<Reason> {
     if config.backup.url.is_empty() {
-        let hint = "set the value backup.url; until then no data is backed up";
+        let hint = "run `bko-install cluster backup-location`; until then no data is backed up";
         return Some(("the installation has no backup location", Some(hint)));
     }
     config.drill.then_some(("the installation is a restore drill, which writes no backups", None))

@@ -35,7 +35,7 @@ async fn a_database_is_backed_up_restored_and_held_for_its_final_backup(cluster:
     let story = Story { project, jobs, kubeconfig: cluster.kubeconfig().to_path_buf() };
     story.project.put("Postgres", "db", json!({"spec": {"provider": "builtin"}})).await?;
     story.says("db", "Backups", "NoPlace").await?;
-    story.ends(&story.ask().await?, "Failed", "backup.url").await?;
+    story.ends(&story.ask().await?, "Failed", "cluster backup-location").await?;
 
     let backup = Place { url: "s3://backups/one".into(), secret: "s3".into(), ..Place::default() };
     let mut config = Config { backup, ..platform.config.clone() };

@@ -208,7 +208,7 @@ sections:
     reasons:
       Scheduled: It is backed up on its schedule.
       BackupFailed, BackupUnproved: The last backup has failed, or could not be verified. The message says why.
-      NoPlace: The installation has no backup location. An administrator sets `backup.url`.
+      NoPlace: The installation has no backup location. An administrator sets one with `cluster backup-location`.
       NoData: There is nothing to back up yet, such as a volume without a disk.
       OptedOut, NotScheduled, Preview: >-
         It is backed up only on request, because its backups are switched off, it is an external database without

@@ -8,7 +8,7 @@ use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_data_core::dump::listing::{Listing, Log, MOST, MOST_OF_LOGS};
 use bko_apps_data_core::dump::{self, About, DUMP};
-use bko_apps_data_core::location::FOLDER_BUCKET;
+use bko_apps_data_core::location::{FOLDER_BUCKET, NO_LOCATION_HINT};
 use bko_apps_data_core::names::{self, BACKUP_NAMESPACE};
 use bko_apps_data_core::restic;
 use bko_backup::{Addressing, Backup, Credentials, Identity, MARKER, Place, Record, S3Settings, State};
@@ -58,10 +58,7 @@ pub(crate) async fn list(context: &Context, namespace: &str, seed: &[u8]) -> Res
 
 async fn open(context: &Context) -> Result<Place> {
     let config = &context.settings.config.backup;
-    ensure!(
-        !config.url.is_empty(),
-        hinted("no backup location is configured", "ask an administrator to set the value backup.url")
-    );
+    ensure!(!config.url.is_empty(), hinted("no backup location is configured", NO_LOCATION_HINT));
     let name = format!("the Secret {BACKUP_NAMESPACE}/{}", config.secret);
     let secret = context.requests.of::<Secret>(Some(BACKUP_NAMESPACE)).get::<Secret>(&config.secret).await?;
     let data = secret.with_context(|| format!("{name} with the bucket's key is missing"))?.data.unwrap_or_default();

@@ -93,7 +93,7 @@ impl Failure {
 
     /// The failure of any backup or restore in an installation without a backup location.
     pub(crate) fn no_location() -> Self {
-        Self::other("the installation has no backup location").hint("ask an administrator to set the value backup.url")
+        Self::other("the installation has no backup location").hint(crate::location::NO_LOCATION_HINT)
     }
 
     /// Joins the messages of an error and its causes. The reason, hint and backup of the root cause are kept.

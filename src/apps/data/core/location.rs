@@ -22,6 +22,8 @@ pub const OWN_RECIPIENT: &str = "BKO_BACKUP_RECIPIENT";
 const RECIPIENT_SECRET: &str = "bko-backup-recipient";
 /// The message that explains the lack of backups in an installation made by `cluster restore --drill`.
 pub const DRILL: &str = "this installation is a restore drill, which only reads the backup location";
+/// The hint for a user of an installation that has no backup location.
+pub const NO_LOCATION_HINT: &str = "ask an administrator to set one with `bko-install cluster backup-location`";
 /// The group that may write to a backup location that is a folder.
 const GROUP: i64 = 65532;
 const VOLUME: &str = "location";

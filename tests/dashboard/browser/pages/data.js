@@ -13,7 +13,7 @@ export default (tour) => ({
     const { console, olga, visit, send } = tour();
     const page = `${APP}/data/Volume/uploads`;
     await console.admin("POST /api/projects", { name: "keeper" });
-    await visit(`${APP}/volumes/new`, "This data will not be backed up", "backup.url");
+    await visit(`${APP}/volumes/new`, "This data will not be backed up", "cluster backup-location");
     await olga.submit("Create the volume", { name: "uploads", size: "1Mi" });
     await olga.open("/data");
     await olga.sees("keeper · uploads");

@@ -27,11 +27,7 @@ use crate::jobs::{self, Progress};
 pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
     if planner.config.backup.url.is_empty() {
         let message = "a rehearsal needs a database backup, but no backup location is configured";
-        return Err(fail(
-            "NoPlace",
-            message,
-            Some("ask an administrator to set the value backup.url with `bko-install cluster init`"),
-        ));
+        return Err(fail("NoPlace", message, Some(crate::location::NO_LOCATION_HINT)));
     } else if planner.databases().is_empty() {
         return Err(fail("NoDatabase", "no database is attached to the app", None));
     }

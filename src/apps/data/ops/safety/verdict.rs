@@ -20,10 +20,12 @@ use crate::ops::context::ready;
 /// The kind of the cluster's archive.
 pub(crate) const ARCHIVE: &str = "Archive";
 
-const NO_LOCATION: &str = "the installation has no backup location; ask an administrator to set `backup.url`";
+const NO_LOCATION: &str =
+    "the installation has no backup location; ask an administrator to run `bko-install cluster backup-location`";
 const SWITCHED_OFF: &str =
     "the installation backs up only databases; ask an administrator to set `backup.volumes=true`";
-const ONE_OF_BOTH: &str = "an administrator needs to set both `backup.url` and `backup.volumes=true`";
+const ONE_OF_BOTH: &str =
+    "an administrator needs to run `bko-install cluster backup-location` and set `backup.volumes=true`";
 const NO_DISK: &str = "its disk no longer exists; restore its backup under a new name";
 const FIRST: &str =
     "no backup has been verified since this data was created or restored, or since the backup location changed";

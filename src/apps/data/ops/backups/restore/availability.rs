@@ -61,7 +61,7 @@ pub(super) async fn require_dump(
     ctx.app().await?;
     let refusal = |why: &str| because(Reason::Refused, format!("{why}, so no database was created"));
     if ctx.config().await.is_ok_and(|config| config.backup.url.is_empty()) {
-        let hint = "ask an administrator to set the value backup.url";
+        let hint = bko_apps_data_core::location::NO_LOCATION_HINT;
         return Err(refusal("the installation has no backup location").hint(hint));
     }
     // No dump is written, found or opened without it.

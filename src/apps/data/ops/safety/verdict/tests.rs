@@ -164,3 +164,8 @@ fn a_failed_backup_is_to_be_taken_again_and_not_listed() {
     assert_eq!([command(Failed, "why"), command(Overdue, "why")], ["bko-install app pg backup db --app shop"; 2]);
     assert_eq!([command(Failed, NO_DISK), command(Proved, "")], ["bko-install app pg backups db --app shop"; 2]);
 }
+
+#[test]
+fn without_a_location_the_command_that_sets_one_is_named() {
+    assert!(lack(&Place::default(), DataKind::Postgres).unwrap().contains("`bko-install cluster backup-location`"));
+}

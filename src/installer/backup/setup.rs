@@ -6,8 +6,10 @@
 
 mod answers;
 mod args;
+mod existing;
 mod goal;
 mod lost;
+mod rules;
 mod terminal;
 
 use std::path::Path;
@@ -23,7 +25,8 @@ use serde::Serialize;
 
 use self::answers::Answers;
 pub use self::args::SetupArgs;
-use self::goal::{Existing, Goal};
+use self::existing::Existing;
+use self::goal::Goal;
 use crate::contract::Contributor;
 use crate::flags::InstallationArgs;
 use crate::{backup, recovery};

@@ -12,7 +12,7 @@ use bko_engine::cli::bundle::BundleArgs;
 use bko_engine::commands::cluster::InitArgs;
 
 use super::args::{self, SetupArgs};
-use super::goal::{ADDRESS, SERVER_PROFILES};
+use super::rules::{ADDRESS, SERVER_PROFILES};
 use crate::contract::Contributor;
 use crate::latest::{Opener, Wanted};
 use crate::recovery::RecoveryFile;

@@ -11,10 +11,22 @@ use bko_backup::local::Space;
 use bko_backup::{Backup, Place, Record};
 use bko_base::error::Problem;
 use jiff::Timestamp;
+use serde_json::Value;
 
 use crate::job::Job;
 use crate::location;
 use crate::log::{base, survey};
+
+/// The field of a record's `about` with the UID of the data's object. The records of earlier releases lack it.
+const DATA_UID: &str = "dataUid";
+
+/// Notes in the `about` of a new dump or snapshot whose it is.
+pub(crate) fn with_uid(mut about: Value, uid: Option<&str>) -> Value {
+    if let Some(uid) = uid {
+        about[DATA_UID] = uid.into();
+    }
+    about
+}
 
 /// What decides whether one backup replaces another. Data that is deleted and created again under its name shares the
 /// folder with its predecessor, whose last backup must stay.
@@ -23,7 +35,7 @@ pub(crate) struct Facts {
     is_verified: bool,
     /// The system identifier and the timeline of a base.
     history: Option<(u64, u32)>,
-    /// The size of a dump or a snapshot, which do not say whose they are.
+    /// The size of a dump or a snapshot.
     bytes: u64,
 }
 
@@ -55,15 +67,17 @@ impl Facts {
 
 /// The oldest backup that the next verified one replaces, given all with the newest first. Pure.
 pub(crate) fn oldest_spare(backups: &[Backup], read: fn(&Record) -> Option<Facts>, now: Timestamp) -> Option<&Backup> {
-    let (mut next_verified, mut spare) = (None::<Facts>, None);
+    let (mut next_verified, mut spare) = (None::<(Facts, &Value)>, None);
     // What a wrong clock has dated ahead replaces no other.
     for backup in backups.iter().filter(|backup| backup.created <= now) {
-        let Some(facts) = backup.record().and_then(read) else { continue };
-        if next_verified.is_some_and(|newer| newer.replaces(facts)) {
+        let Some(record) = backup.record() else { continue };
+        let Some(facts) = read(record) else { continue };
+        let uid = &record.about[DATA_UID];
+        if next_verified.is_some_and(|(newer, newer_uid)| newer_uid == uid && newer.replaces(facts)) {
             spare = Some(backup);
         }
         if facts.is_verified {
-            next_verified = Some(facts);
+            next_verified = Some((facts, uid));
         }
     }
     spare
@@ -151,7 +165,7 @@ mod tests {
     use bko_apps_data_core::dump::log::{BASE, Chain, FORMAT, Piece, SEGMENT};
     use bko_backup::Upload;
     use jiff::SignedDuration;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
@@ -183,6 +197,17 @@ mod tests {
         while oldest_dump(&dumps).await.unwrap() {}
         while delete_oldest(&snapshots, Facts::of_snapshot).await.unwrap() {}
         assert_eq!([seconds(&dumps).await, seconds(&snapshots).await], [[5, 4, 2]; 2]);
+    }
+
+    #[tokio::test]
+    async fn data_of_the_same_name_and_size_does_not_replace_the_last_dump_of_its_predecessor() {
+        let root = tempfile::tempdir().unwrap();
+        let dumps = Place::folder(root.path());
+        for (second, uid) in (1..).zip([None, None, Some("deleted"), Some("deleted"), Some("new"), Some("new")]) {
+            store(&dumps, second, 900, with_uid(About { is_proved: true, ..About::default() }.to_value(), uid)).await;
+        }
+        while oldest_dump(&dumps).await.unwrap() {}
+        assert_eq!(seconds(&dumps).await, [6, 4, 2]);
     }
 
     #[tokio::test]

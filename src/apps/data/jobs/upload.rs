@@ -34,7 +34,7 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         // Only PostgreSQL has them.
         settings: settings.filter(|sealed| !sealed.is_empty()),
     };
-    let recorded = retention::mark(about.to_value(), about.is_proved);
+    let recorded = trim::with_uid(retention::mark(about.to_value(), about.is_proved), job.order.data_uid.as_deref());
     trim::make_space(job, taken.digest.size, async || trim::oldest_dump(&place).await).await?;
     store(job, &place, &format!("{name}{DUMP}"), (taken.at, &taken.digest), recorded).await?;
     let mut report =

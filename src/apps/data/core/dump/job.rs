@@ -56,6 +56,9 @@ pub struct Order {
     pub keeps_data: bool,
     /// For a backup: how much older the others may be. Without it, none is deleted.
     pub retention_hours: Option<u32>,
+    /// For a backup: the UID of the data's object, which tells it from an earlier one of the same name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_uid: Option<String>,
     /// A member of the URL's user, with the same password, from whom row-level security hides nothing.
     pub reader: Option<String>,
     /// For a restore: what cannot be restored is left out and named.

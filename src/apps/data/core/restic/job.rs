@@ -66,6 +66,9 @@ pub struct Order {
     pub is_live: bool,
     /// For a backup: how much older the others may be. Without it, none is deleted.
     pub retention_hours: Option<u32>,
+    /// For a backup: the UID of the data's object, which tells it from an earlier one of the same name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_uid: Option<String>,
     /// For a backup: the size of [`SCRATCH`], beyond which the pod would be evicted.
     pub disk_bytes: Option<u64>,
     /// For the backup of a volume: how much the pod of the project may send and read.

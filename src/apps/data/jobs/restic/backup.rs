@@ -59,7 +59,8 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
             return Err(error);
         }
     };
-    job.wait(upload.finish(mark(json!(about), about.proved)))?;
+    let recorded = crate::trim::with_uid(mark(json!(about), about.proved), job.order.data_uid.as_deref());
+    job.wait(upload.finish(recorded))?;
     let mut report = Report { name, contents: about.saved.contents, added: about.added, unproved, ..Report::default() };
     if let Some(hours) = job.order.retention_hours {
         let left = retention::apply(&rclone, &place, hours, &mut report).err().or(not_trimmed);

@@ -106,7 +106,8 @@ impl<'a> Method<'a> for Dump<'a> {
         if let Some(message) = jobs.termination_message(addon, &job) {
             crate::collations::record(&mut pass.conditions, &message, pass.now);
         }
-        let order = Order { name: Some(name.into()), retention_hours, ..Order::default() };
+        let data_uid = addon.metadata.uid.clone();
+        let order = Order { name: Some(name.into()), retention_hours, data_uid, ..Order::default() };
         let task = Task::new(addon, pass.source, (job, task::DUMP), addon.name, order)?;
         let verb = addon.kind.verb();
         Ok(jobs.back_up(addon, task, is_up)?.map(|report| stored(report, name, verb)))

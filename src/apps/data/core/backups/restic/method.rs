@@ -82,7 +82,8 @@ impl<'a> Method<'a> for Restic<'a> {
         let size =
             pass.method.observed.claim.as_ref().and_then(capacity).and_then(Quantity::parse).map_or(0, Quantity::units);
         let most_bytes = u64::try_from(size).ok().map(|size| size.saturating_mul(2).max(MIN_UPLOAD_LIMIT));
-        let order = Order { name: Some(name.into()), retention_hours, most_bytes, ..Order::default() };
+        let data_uid = pass.source.metadata.uid.clone();
+        let order = Order { name: Some(name.into()), retention_hours, data_uid, most_bytes, ..Order::default() };
         let source = pass.source.name();
         let is_second_attempt = writers::has_found_database(pass);
         let attempt = if is_second_attempt { format!("{name}-stopped") } else { name.into() };

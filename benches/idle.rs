@@ -13,10 +13,11 @@ use bko_testkit::Node;
 use bko_testkit::bench::report;
 
 use bko_testkit::apps::idle::{self, Memory, PLATFORM, Requests, mebibytes};
-use bko_testkit::apps::location::REMOVE_EVERYTHING;
+use bko_testkit::apps::location::remove_everything;
 use bko_testkit::apps::world::World;
 use bko_testkit::bench::report::{Table, each};
 use bko_testkit::executable::executable;
+use bko_testkit::k3s::{self, Size};
 
 /// The release that memory is compared with. `tests/tools/benches/idle.sh` builds it.
 const RELEASE: &str = "ad4338ab";
@@ -93,10 +94,17 @@ fn released_executable() -> Result<PathBuf> {
     Ok(String::from_utf8(output.stdout)?.trim_end().into())
 }
 
+/// A build daemon shares the pages of the executable with the platform, and would stop in the middle of the rounds.
+async fn settle(world: &World) -> Result<()> {
+    world.stage("the build daemons stop", idle::stop_daemons(world)).await?;
+    world.stage("all pods are ready", idle::await_pods(world)).await
+}
+
 /// Installs the platform and one app with this executable, and samples the platform's memory.
 async fn memory_with(world: &World, executable: &Path) -> Result<Vec<[f64; 2]>> {
     world.sh("", &format!("ln -sf {:?} bin/bko-install", std::path::absolute(executable)?)).await?;
     idle::prepare(world).await?;
+    settle(world).await?;
     let mut samples = Vec::new();
     for _ in 0..report::rounds(3) {
         tokio::time::sleep(round_time()).await;
@@ -109,7 +117,8 @@ async fn memory_with(world: &World, executable: &Path) -> Result<Vec<[f64; 2]>> 
 /// Only one platform fits a cluster, so the sides follow each other. Ours stays installed.
 async fn compare_with_release(world: &World) -> Result<()> {
     let theirs = memory_with(world, &released_executable()?).await?;
-    world.stage("the release is removed", world.ends(0, "", REMOVE_EVERYTHING)).await?;
+    eprintln!("the release, in MiB: {theirs:.1?}");
+    world.stage("the release is removed", remove_everything(world)).await?;
     let ours = memory_with(world, &executable()?).await?;
     let mut table = Table::new("idle-release");
     for (index, work) in ["proportional set size", "of that, anonymous memory"].into_iter().enumerate() {
@@ -123,6 +132,7 @@ async fn compare_with_release(world: &World) -> Result<()> {
 async fn measure(world: &World) -> Result<()> {
     compare_with_release(world).await?;
     idle::add_apps(world).await?;
+    settle(world).await?;
     let mut table = Table::new("idle");
     // One round measures both sides at once.
     let both = async |_: usize| round(world).await;
@@ -144,6 +154,7 @@ async fn measure(world: &World) -> Result<()> {
 }
 
 fn main() -> ExitCode {
-    bko_testkit::k3s::choose();
+    // The disk holds the images of two platforms, and must not come near the share at which they prune.
+    k3s::choose_size(Size { disk: 2 * k3s::DISK, ..Size::default() });
     bko_testkit::enter::<Node>(|node, runtime| report::exit(runtime.block_on(World::tell(node, measure))))
 }

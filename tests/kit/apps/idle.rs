@@ -5,13 +5,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use jiff::Timestamp;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::apps::world::{World, all, items, name, text, write};
+use crate::apps::world::{World, all, items, name, ready, text, write};
 use crate::audit::{Asked, Audit};
+use crate::eventually;
 
 const FIRST_APP: &str = "wiki";
 /// Each has this add-on beside its database.
@@ -40,6 +41,33 @@ pub async fn add_apps(world: &World) -> Result<()> {
     all(futures::future::join_all(deploys).await)?;
     sleep(SETTLING).await;
     Ok(())
+}
+
+/// The daemons of the deploys would stop two minutes later, and those requests do not recur.
+pub async fn stop_daemons(world: &World) -> Result<()> {
+    let script = "for project in $(kubectl -n buildkit-builds get buildprojects -o name); do
+            bko-install stop --cluster ${project##*/}
+        done
+        kubectl -n buildkit-builds wait --for=delete pod --all --timeout=120s";
+    world.sh("", script).await?;
+    sleep(SETTLING).await;
+    Ok(())
+}
+
+/// Waits until each pod has either ended or is ready, so that no part is missing from a measurement.
+pub async fn await_pods(world: &World) -> Result<()> {
+    eventually("all pods are ready", async || {
+        let pods = world.get("/api/v1/pods").await?;
+        let live = items(&pods["items"])
+            .iter()
+            .filter(|pod| !["Succeeded", "Failed"].contains(&text(&pod["status"]["phase"])));
+        let unsettled =
+            live.filter(|pod| ready(pod)["status"] != "True" || !pod["metadata"]["deletionTimestamp"].is_null());
+        let names = Vec::from_iter(unsettled.map(name));
+        ensure!(names.is_empty(), "these pods are starting or ending: {names:?}");
+        Ok(())
+    })
+    .await
 }
 
 async fn deploy(world: &World, app: &str, addon: Option<&str>) -> Result<()> {

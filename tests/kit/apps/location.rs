@@ -73,12 +73,27 @@ async fn traces(world: &World) -> Result<Vec<String>> {
 }
 
 /// A script that removes the apps and the platform from the cluster, with their data.
-pub const REMOVE_EVERYTHING: &str = "
+const REMOVE_EVERYTHING: &str = "
     kubectl get namespaces -o name | grep /app- | xargs --no-run-if-empty kubectl delete
     bko-install cluster uninstall --cut-apps --cut-builds --delete-caches --delete-databases
     kubectl get namespaces -o name | { grep -E '/(bko-|buildkit-)' || true; } |
         xargs --no-run-if-empty kubectl delete --ignore-not-found
     for kind in $(kubectl get crds -o name | grep -E 'shpyrd|buildkit-' || true); do kubectl delete $kind; done";
+
+/// Removes the apps and the platform with their data, and waits until nothing is left of them.
+pub async fn remove_everything(world: &World) -> Result<()> {
+    world.ends(0, "", REMOVE_EVERYTHING).await?;
+    await_empty(world).await
+}
+
+async fn await_empty(world: &World) -> Result<()> {
+    let is_empty = async || {
+        let left = traces(world).await?;
+        ensure!(left.is_empty(), "there are {left:?}");
+        Ok(())
+    };
+    eventually("the cluster is empty", is_empty).await
+}
 
 /// Loses the cluster, the node's copies of the apps' images, and the files of values. From the first instant on nothing
 /// reaches the location, so it is of no use that pods end in good order.
@@ -103,12 +118,7 @@ pub async fn lose(world: &World, s3: &S3) -> Result<()> {
         ctr()
     );
     world.ends(0, "", &script).await?;
-    let is_empty = async || {
-        let left = traces(world).await?;
-        ensure!(left.is_empty(), "there are {left:?}");
-        Ok(())
-    };
-    eventually("the cluster is empty", is_empty).await?;
+    await_empty(world).await?;
     s3.set(Mode::Plain);
     Ok(())
 }

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bko_testkit::Node;
-use bko_testkit::apps::idle::{Memory, PLATFORM, Requests, SETTLING, add_apps, install, prepare};
+use bko_testkit::apps::idle::{Memory, PLATFORM, Requests, add_apps, install, prepare, stop_daemons};
 use bko_testkit::apps::world::{World, all};
-use tokio::time::sleep;
 
 /// Each watch is renewed once in this time.
 const WATCH_PERIOD: Duration = Duration::from_secs(290);
@@ -47,17 +46,6 @@ async fn garage_keeps(world: &World, replicas: &str) -> Result<()> {
     let status = world.sh("", "bko-install cluster status --json").await?;
     let faults = ["PersistentVolumeClaim bko-apps/garage", ".spec.replicas"];
     ensure!(!faults.iter().any(|fault| status.contains(fault)), "{status}");
-    Ok(())
-}
-
-/// The daemons of the deploys would stop two minutes later, and those requests do not recur.
-async fn stop_daemons(world: &World) -> Result<()> {
-    let script = "for project in $(kubectl -n buildkit-builds get buildprojects -o name); do
-            bko-install stop --cluster ${project##*/}
-        done
-        kubectl -n buildkit-builds wait --for=delete pod --all --timeout=120s";
-    world.sh("", script).await?;
-    sleep(SETTLING).await;
     Ok(())
 }
 

@@ -46,6 +46,7 @@ help:
 	@echo 'make build      make the static executable $(BUILT)'
 	@echo 'make release    pack it with licences, man pages, completions and the SBOM into $(DIST); ARCH=arm64 cross-compiles'
 	@echo '                it also writes install.sh, which downloads from BKO_RELEASES_URL=URL'
+	@echo '                with BKO_RELEASE_KEY=FILE it adds the release to releases.json, and signs that'
 	@echo 'make macos      compile and link the executable for macOS, which nothing here can run'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure the static executable, and write the tables of docs/develop/benchmarks.md; BENCH=name runs one'
@@ -71,7 +72,10 @@ else
 	@install -m 755 $(TARGET_DIR)/$(HOST)/release/bko-install $(EXECUTABLE)
 endif
 
-release: build sbom
+# The executable is built with the address of the list of releases and with its public keys.
+release:
+	@keys=$$(tests/tools/release-list.sh public-keys) && $(MAKE) build sbom BKO_RELEASE_PUBLIC_KEYS="$$keys" \
+	  BKO_RELEASE_LIST_URL="$${BKO_RELEASE_LIST_URL:-$$BKO_RELEASES_URL}"
 	@tests/tools/notices.sh $(TARGET) >$(NOTICES)
 	@tests/tools/release.sh $(BUILT) $(NOTICES) $(SBOM) $(DIST)
 

@@ -48,6 +48,31 @@ values:
     format: name
     default: []
     description: Secrets with which images are pulled, ours and the daemons'; yours to make in the operator's and in the builds' namespace
+  upgrades.automatic:
+    type: enum
+    choices: ["off", notify, patch, all]
+    default: "off"
+    description: "What `cluster upgrade --unattended` does: off, not even look for releases; notify, report them; patch, also install those with the same major and minor version; all, install every release"
+  upgrades.window:
+    type: string
+    format: window
+    # Before the nightly backup and the monthly restart of k3s.
+    default: 01:00-03:00 UTC
+    description: When an unattended upgrade may begin, such as Sat,Sun 22:00-02:00 Europe/Berlin; without days it is every day, and without a zone UTC
+  upgrades.minAge:
+    type: duration
+    default: 72h
+    description: How long ago a release must have been published before an unattended upgrade installs it
+  upgrades.releases:
+    type: string
+    format: releases
+    default: ""
+    description: Address or absolute path of the folder with releases.json; the first `cluster init` of a published release pins its own
+  upgrades.keys:
+    type: list
+    items: string
+    default: []
+    description: Public keys, one of which must have signed the list of releases; the first `cluster init` of a published release pins its own, and each upgrade pins those that the list names
   clusterDomain:
     type: host
     default: cluster.local

@@ -19,7 +19,7 @@ pub const FAMILIES: &[Extension] = &[
     bko_apps::APPS,
     console::CONSOLE,
     installer::backup_verbs::BACKUP,
-    // That verb belongs to no family either, and has no components of its own.
+    // These verbs belong to no family either, and have no components of their own.
     Extension { cluster_verbs: Some(installer::verify::VERBS), ..installer::monitors::MONITORS },
 ];
 

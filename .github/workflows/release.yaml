@@ -1,17 +1,21 @@
 # Makes a release of a tag such as v1.2.3: docs/develop/releasing.md.
-# Only the last job may write or sign, and it starts when the install script and both archives have passed on a real k3s.
+# Only the last two jobs may sign or write, and they start when the install script and both archives have passed on a real k3s.
 name: release
 on:
   push:
     tags: ['v[0-9]+.[0-9]+.[0-9]+*']
 permissions: {}
-concurrency: release-${{ github.ref }}
+# One release at a time, because each extends the list of the one before.
+concurrency: release
 defaults:
   run:
     shell: bash
 env:
   # Where this release's files are served. It is written into install.sh.
   BKO_RELEASES_URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
+  # Where installations look for the list of releases, and the keys that they pin. Both are built into the executable.
+  BKO_RELEASE_LIST_URL: ${{ github.server_url }}/${{ github.repository }}/releases/latest/download
+  BKO_RELEASE_PUBLIC_KEYS: ${{ vars.RELEASE_PUBLIC_KEYS }}
 
 jobs:
   archive:
@@ -33,6 +37,12 @@ jobs:
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
           if [ "$GITHUB_REF_NAME" != "v$version" ]; then
             echo "error: the tag is $GITHUB_REF_NAME, but Cargo.toml has the version $version" >&2
+            exit 1
+          fi
+      - name: Check that there is a key to pin
+        run: |
+          if [ -z "$BKO_RELEASE_PUBLIC_KEYS" ]; then
+            echo "error: the variable RELEASE_PUBLIC_KEYS is not set; see docs/develop/releasing.md" >&2
             exit 1
           fi
       - name: Install the compiler of rust-toolchain.toml
@@ -122,8 +132,49 @@ jobs:
       - run: cargo build --locked --bin bko-install
       - run: target/debug/bko-install export --image registry.example.org/bko-install:1 --dir "$RUNNER_TEMP/export"
 
-  publish:
+  # Only this job has the private key, and it runs neither the compiler nor the new executable.
+  list:
     needs: k3s
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: release
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with:
+          name: release
+          path: dist
+      - name: Fetch the list of the last release or pre-release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          last=$(gh release list --exclude-drafts --json tagName,publishedAt --jq 'max_by(.publishedAt).tagName // empty')
+          if [ -n "$last" ]; then
+            gh release download "$last" --pattern releases.json --dir dist
+            gh release download "$last" --pattern releases.json.sig --dir dist
+          fi
+      - name: Verify that list, add this release, and sign it
+        env:
+          KEY: ${{ secrets.RELEASE_KEY }}
+          BKO_RELEASE_KEY: ${{ runner.temp }}/release-key.pem
+        run: |
+          trap 'rm -f "$BKO_RELEASE_KEY"' EXIT
+          (umask 077 && printenv KEY >"$BKO_RELEASE_KEY")
+          unset KEY
+          tests/tools/release-list.sh add dist "${GITHUB_REF_NAME#v}"
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: list
+          path: dist/releases.json*
+          if-no-files-found: error
+
+  publish:
+    needs: list
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -134,6 +185,10 @@ jobs:
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
           name: release
+          path: dist
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with:
+          name: list
           path: dist
       - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
       - name: Sign the archives, their checksums and the install script
@@ -184,7 +239,8 @@ jobs:
           The image for amd64 and arm64 is \`$IMAGE\`.
           END
           flags=(--verify-tag --title "${GITHUB_REF_NAME#v}" --notes-file notes.md)
-          [[ $GITHUB_REF_NAME != *-* ]] || flags+=(--prerelease)
+          # Installations read the list of the latest release, so that must be the one that was published last.
+          if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); else flags+=(--latest); fi
           gh release create "$GITHUB_REF_NAME" "${flags[@]}" dist/*
       - name: Install from the address in the published script
         if: ${{ !github.event.repository.private }}

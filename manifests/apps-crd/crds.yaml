@@ -874,6 +874,16 @@ spec:
                       - "host"
                     type: "object"
                   type: "array"
+                updates:
+                  description: "When images are updated to the digests that their tags name then. A change makes no release."
+                  properties:
+                    schedule:
+                      description: "A cron expression, such as `0 4 * * sun`. Without it, images change only on request. Previews ignore it."
+                      type: "string"
+                    timeZone:
+                      description: "The time zone of the schedule, such as `Europe/Paris`. Default: `UTC`."
+                      type: "string"
+                  type: "object"
                 volumes:
                   additionalProperties:
                     description: "A Volume that an App asks for."
@@ -2033,6 +2043,41 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                update:
+                  description: "The last update of its images, by `app update` or by the schedule."
+                  properties:
+                    message:
+                      description: "Its result, for people. In the stage `Rolling`, why a failure would not return the data."
+                      type: "string"
+                    release:
+                      description: "The release with the new images. Absent if the update was skipped."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    scheduled:
+                      description: "Whether the schedule has started it."
+                      type: "boolean"
+                    since:
+                      description: "When it reached that stage."
+                      format: "date-time"
+                      type: "string"
+                    stage:
+                      description: "How far it is."
+                      enum:
+                        - "Preparing"
+                        - "Stopped"
+                        - "Starting"
+                        - "Rolling"
+                        - "Returning"
+                        - "Live"
+                        - "Returned"
+                        - "Failed"
+                        - "Skipped"
+                      type: "string"
+                  required:
+                    - "since"
+                    - "stage"
+                  type: "object"
                 url:
                   description: "Where `web` is reached."
                   type: "string"
@@ -5075,6 +5120,9 @@ spec:
                       pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                       type: "string"
                   type: "object"
+                update:
+                  description: "Whether it tries an update of images: all processes start on copies of the volumes and databases."
+                  type: "boolean"
               required:
                 - "app"
                 - "candidate"
@@ -5374,6 +5422,39 @@ spec:
                         required:
                           - "message"
                           - "reason"
+                        type: "object"
+                      type: "array"
+                    volumes:
+                      description: "For an update: each volume that was copied."
+                      items:
+                        description: "The copy of one volume. Empty files, caches, logs and temporary files are not counted."
+                        properties:
+                          backup:
+                            default: ""
+                            description: "The backup that was restored."
+                            type: "string"
+                          bytesAfter:
+                            description: "The size of the files once the new images were healthy."
+                            format: "int64"
+                            type: "integer"
+                          bytesBefore:
+                            default: 0
+                            description: "The size of the files before the new images started."
+                            format: "int64"
+                            type: "integer"
+                          filesAfter:
+                            description: "The number of files once the new images were healthy."
+                            format: "int64"
+                            type: "integer"
+                          filesBefore:
+                            default: 0
+                            description: "The number of files before the new images started."
+                            format: "int64"
+                            type: "integer"
+                          name:
+                            default: ""
+                            description: "The original volume."
+                            type: "string"
                         type: "object"
                       type: "array"
                   type: "object"

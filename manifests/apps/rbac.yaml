@@ -18,7 +18,7 @@ rules:
   - {apiGroups: [shpyrd.io], resources: [releases], verbs: [list, watch]}
   - {apiGroups: [shpyrd.io], resources: [rehearsals], verbs: [get, list, watch, create, update, delete]}
   - {apiGroups: [shpyrd.io], resources: [rehearsals/status], verbs: [update]}
-  - {apiGroups: [shpyrd.io], resources: [volumes], verbs: [list, watch, create, update]}
+  - {apiGroups: [shpyrd.io], resources: [volumes], verbs: [list, watch, create, update, delete]}
   - {apiGroups: [shpyrd.io], resources: [postgres], verbs: [get, list, watch, create, update, patch]}
   - {apiGroups: [shpyrd.io], resources: [redis], verbs: [get, list, watch, create, update, patch]}
   - {apiGroups: [shpyrd.io], resources: [objectbuckets], verbs: [get, list, watch, create, update, patch]}

@@ -27,16 +27,23 @@ pub(super) fn is_given(rendered: &Rendered) -> bool {
 }
 
 pub(super) fn requirements(rendered: &Rendered) -> Requirements {
-    let list = |group: &str, resource: &str| Permission {
+    let permission = |verb: &str, group: &str, resource: &str| Permission {
         namespace: Some(NAMESPACE.into()),
         group: group.into(),
         resource: resource.into(),
         name: None,
-        verb: "list".into(),
+        verb: verb.into(),
     };
+    let mut permissions =
+        vec![permission("list", "apps", "statefulsets"), permission("list", "", "persistentvolumeclaims")];
+    if is_given(rendered) {
+        // A rollback waits for the later console's pods to stop, and then downgrades the database.
+        permissions.extend([permission("list", "apps", "replicasets"), permission("list", "", "pods")]);
+        permissions.extend(["get", "create"].map(|verb| permission(verb, "", "pods/portforward")));
+    }
     Requirements {
         lists: wanted(rendered).map(|_| SETS.to_owned()).into_iter().collect(),
-        permissions: vec![list("apps", "statefulsets"), list("", "persistentvolumeclaims")],
+        permissions,
         ..Requirements::default()
     }
 }

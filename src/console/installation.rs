@@ -1,6 +1,7 @@
 //! The installation in the console's API. It needs the engine and all families, so it is joined here.
 //!
-//! IO: an inspection, made when somebody asks, once for all who ask within [`KEPT`].
+//! IO: an inspection, made when somebody asks, once for all who ask within [`KEPT`]. And a report of
+//! drift for the notifier, since only the console may read all that is installed.
 #![expect(clippy::disallowed_methods, reason = "an answer is kept for a time")]
 
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use bko_backup_cluster::{BucketForm, RECOVERY_FILE, Status, TestedBucket, recove
 use bko_base::network::Networks;
 use bko_engine::cli::exit::Code;
 use bko_engine::cluster::{Cluster, Limits};
-use bko_engine::inspect::{Inspection, Request, inspect};
+use bko_engine::inspect::{Inspection, Request, drift_report, inspect};
+use bko_runtime::requests::Requests;
 use bko_runtime::server::Server;
 use futures::future::BoxFuture;
 use include_dir::include_dir;
@@ -32,6 +34,7 @@ const KEPT: Duration = Duration::from_secs(30);
 const FAILURE_KEPT: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(60);
 const CONCURRENCY: usize = 8;
+const DRIFT_INTERVAL: Duration = Duration::from_secs(300);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -41,6 +44,8 @@ struct Settings {
     /// The cluster's own addresses, which may be public.
     #[serde(default)]
     closed_networks: Vec<String>,
+    /// The namespace and the name of the ConfigMap in which drift is reported, if there is a notifier.
+    drift_report: Option<(String, String)>,
 }
 
 struct Inspector {
@@ -55,11 +60,15 @@ struct Inspector {
 type Answer = Outcome<Arc<Inspection>>;
 
 fn start(host: Host<'_>) -> anyhow::Result<Running> {
-    let Settings { namespace, closed_networks } = Settings::deserialize(host.settings)?;
+    let Settings { namespace, closed_networks, drift_report: place } = Settings::deserialize(host.settings)?;
     anyhow::ensure!(bko_base::dns::is_label(&namespace), "namespace: expected the name of a namespace");
-    let work = Box::pin(super::metrics::export(host.server.client.clone(), namespace.clone(), host.registry));
+    let metrics = super::metrics::export(host.server.client.clone(), namespace.clone(), host.registry);
     let closed = closed_networks.join(",").parse()?;
     let inspector = Arc::new(Inspector { server: host.server.clone(), namespace, closed, kept: Arc::default() });
+    let drift = Arc::clone(&inspector).report_drift(place);
+    let work = Box::pin(async move {
+        futures::join!(metrics, drift);
+    });
     Ok(Running { work, state: inspector.clone(), recovery: Some(inspector), ..Running::new(()) })
 }
 
@@ -128,12 +137,43 @@ async fn installation(call: Call) -> Answer {
 }
 
 impl Inspector {
-    async fn look(&self) -> Answer {
-        let Server { client, clock, shutdown, .. } = &self.server;
+    /// The cluster for one inspection, which must end within [`TIMEOUT`].
+    fn cluster(&self) -> Cluster {
+        let Server { client, shutdown, .. } = &self.server;
         let limits = Limits { concurrency: CONCURRENCY, deadline: Instant::now() + TIMEOUT };
         let cluster = Cluster::new(client.clone(), limits, shutdown.closing.clone(), Arc::new(drop));
+        cluster.with_families(crate::PLATFORM.families())
+    }
+
+    /// Keeps the report of drift current, until it is dropped.
+    async fn report_drift(self: Arc<Self>, place: Option<(String, String)>) {
+        let Some(place) = place else { return };
+        loop {
+            if let Err(error) = Arc::clone(&self).publish_drift(&place).await {
+                tracing::warn!(error = format!("{error:#}"), "cannot check for drift, trying again later");
+            }
+            tokio::time::sleep(DRIFT_INTERVAL).await;
+        }
+    }
+
+    async fn publish_drift(self: Arc<Self>, place: &(String, String)) -> anyhow::Result<()> {
+        let requests = Requests::new(self.server.client.clone(), "bko-console");
+        // On a thread of its own, comparing and rendering delay no request.
+        let compare = move || {
+            let cluster = self.cluster();
+            let report = Box::pin(drift_report(&cluster, &crate::PLATFORM, &self.namespace));
+            Handle::current().block_on(self.server.shutdown.closing.run_until_cancelled(report))
+        };
+        let report = tokio::task::spawn_blocking(compare).await?.unwrap_or(Ok(None));
+        match report.map_err(|failure| anyhow::anyhow!(failure.into_problem().error))? {
+            Some(objects) => bko_api_server::publish_list(&requests, place, bko_core::drift::KEY, &objects).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn look(&self) -> Answer {
+        let (Server { clock, shutdown, .. }, cluster) = (&self.server, self.cluster());
         let (platform, writers) = (&crate::PLATFORM, [bko_apps::APPS.family.name]);
-        let cluster = cluster.with_families(platform.families());
         let request = Request { platform, namespace: &self.namespace, writers: &writers, now: clock.now() };
         let looked = shutdown.closing.run_until_cancelled(inspect(&cluster, request)).await;
         let looked = looked.ok_or_else(|| Problem::new(Reason::Unavailable, "the console is shutting down"))?;

@@ -6,7 +6,8 @@ pub(crate) mod installation;
 mod metrics;
 mod provider;
 mod tls;
-mod tunnel;
+pub(crate) mod tunnel;
+mod undo;
 mod verbs;
 
 use std::io::IsTerminal as _;
@@ -36,6 +37,7 @@ pub(crate) const CONSOLE: Extension = Extension {
     }),
     health,
     next_steps: |cluster, rendered, values| Box::pin(next_steps(cluster, rendered, values)),
+    undo: Some(|cluster, target| Box::pin(undo::undo(cluster, target))),
     ..Extension::new(FAMILY)
 };
 

@@ -14,7 +14,7 @@ const TLS: Check = Check::new(168, "database-tls");
 pub(super) async fn check(cluster: &Cluster, rendered: &Rendered) -> Option<Finding> {
     let secret = &rendered.expected.iter().find(|it| it.namespace == NAMESPACE && it.key == "url")?.name;
     let client = cluster.client();
-    tunnel::mounted(&client).await.ok()?;
+    tunnel::mounted(&client).await.ok()??;
     // The installer reports a missing Secret, and the console an invalid URL.
     let reached = tunnel::reach(&client, secret).await.ok()?;
     let problem = reached.database.try_default_tls().await.err()?;

@@ -19,27 +19,33 @@ const POD: &str = "control-plane-db-0";
 const PORT: u16 = 5432;
 
 /// The way to the database is open as long as this lives.
-pub(super) struct Reached {
-    pub(super) database: Database,
-    _tunnel: Option<AbortOnDropHandle<()>>,
+pub(crate) struct Reached {
+    pub(crate) database: Database,
+    tunnel: Option<AbortOnDropHandle<()>>,
 }
 
-/// The name of the Secret that the installed console has.
-pub(super) async fn mounted(client: &Client) -> Result<String> {
+impl Reached {
+    /// Whether the database is not the bundled one, so that this machine may have no route to it.
+    pub(crate) fn is_managed(&self) -> bool {
+        self.tunnel.is_none()
+    }
+}
+
+/// The name of the database's Secret. `None` if there is no console, or it has no database.
+pub(crate) async fn mounted(client: &Client) -> Result<Option<String>> {
     let console = Api::<Deployment>::namespaced(client.clone(), NAMESPACE).get_opt("console").await;
     let console = console.with_context(|| format!("cannot read Deployment {NAMESPACE}/console"))?;
     let volumes = console.and_then(|console| console.spec?.template.spec?.volumes).unwrap_or_default();
-    let name = volumes.into_iter().find(|it| it.name == "database").and_then(|it| it.secret?.secret_name);
-    name.context("this cluster has no console with a database")
+    Ok(volumes.into_iter().find(|it| it.name == "database").and_then(|it| it.secret?.secret_name))
 }
 
 /// The bundled database admits only the console's pods, so the nightly Job goes the same way as a person.
-pub(super) async fn reach(client: &Client, secret: &str) -> Result<Reached> {
+pub(crate) async fn reach(client: &Client, secret: &str) -> Result<Reached> {
     let found = Api::<Secret>::namespaced(client.clone(), NAMESPACE).get(secret).await;
     let data = found.with_context(|| format!("cannot read Secret {NAMESPACE}/{secret}"))?.data.unwrap_or_default();
     let text = |key: &str| String::from_utf8(data.get(key)?.0.clone()).ok();
     let Some(url) = text("url").filter(|url| url.contains(BUNDLED)) else {
-        return Ok(Reached { database: Database::of(text)?, _tunnel: None });
+        return Ok(Reached { database: Database::of(text)?, tunnel: None });
     };
     let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
     forward(&pods).await?.close();
@@ -49,7 +55,7 @@ pub(super) async fn reach(client: &Client, secret: &str) -> Result<Reached> {
         port_forward::serve(&listener, || async { forward(&pods).await.ok() }).await;
     });
     let database = Database::of(|key| (key == "url").then(|| url.clone()))?;
-    Ok(Reached { database, _tunnel: Some(AbortOnDropHandle::new(tunnel)) })
+    Ok(Reached { database, tunnel: Some(AbortOnDropHandle::new(tunnel)) })
 }
 
 async fn forward(pods: &Api<Pod>) -> Result<Tunnel> {

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
 use bko_api::{Problem, Reason};
-use bko_api_store::{Database, Loaded, Summary};
+use bko_api_store::{Database, Loaded, Rehearsed, Summary};
 use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
@@ -18,7 +18,7 @@ use super::tunnel;
 pub(super) enum Verb {
     #[command(flatten)]
     Client(bko_api_client::ClusterVerb),
-    /// Dump or load the console's database, or revert its migration
+    /// Dump or load the console's database, or rehearse or revert its migrations
     Database(DatabaseArgs),
 }
 
@@ -46,7 +46,9 @@ enum Action {
         #[arg(long)]
         replace: bool,
     },
-    /// After a rollback to this release, restore the dump that the later release saved before its migration
+    /// Try this executable's pending migrations on a copy of the database, and change nothing
+    Rehearse,
+    /// Restore the dump that a later release saved before its migration, and lose all changes since
     Revert,
 }
 
@@ -64,7 +66,11 @@ impl Run for Verb {
 
 async fn run(action: &Action, output: Output, global: &Global) -> Result<(), Failure> {
     let client = connect::connect(global).await?;
-    let reached = tunnel::reach(&client, &tunnel::mounted(&client).await?).await?;
+    let secret = tunnel::mounted(&client).await?;
+    if secret.is_none() && matches!(action, Action::Rehearse) {
+        return print_rehearsal(&Rehearsed { version: 0, migrations: Vec::new() }, output);
+    }
+    let reached = tunnel::reach(&client, &secret.context("this cluster has no console with a database")?).await?;
     let database = &reached.database;
     let (done, summary) = match action {
         Action::Dump { file } => ("Dumped", dump(database, file).await?),
@@ -72,6 +78,7 @@ async fn run(action: &Action, output: Output, global: &Global) -> Result<(), Fai
             let dump = File::open(file).await.with_context(|| format!("cannot read {}", file.display()))?;
             ("Loaded", replaced(database.load(dump, *replace).await)?)
         }
+        Action::Rehearse => return print_rehearsal(&database.rehearse().await.map_err(failure)?, output),
         Action::Revert => ("Returned to", replaced(database.revert().await)?),
     };
     if output == Output::Json {
@@ -81,6 +88,16 @@ async fn run(action: &Action, output: Output, global: &Global) -> Result<(), Fai
     report::print(&format!(
         "{done} the database of {taken_at:.0}: version {version}, people: {people}, audit entries: {audit_entries}."
     ))
+}
+
+fn print_rehearsal(rehearsed: &Rehearsed, output: Output) -> Result<(), Failure> {
+    match (output, rehearsed.migrations.as_slice()) {
+        (Output::Json, _) => report::print_json(rehearsed),
+        (Output::Text, []) => report::print("No migration is pending."),
+        (Output::Text, passed) => {
+            report::print(&format!("These migrations succeed on a copy of the database: {}.", passed.join(", ")))
+        }
+    }
 }
 
 /// The file gets its name when it is whole, and only its owner may read it.

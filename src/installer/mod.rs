@@ -4,4 +4,5 @@
 
 pub(crate) mod backup_verbs;
 pub(crate) mod monitors;
+pub(crate) mod upgrade;
 pub(crate) mod verify;

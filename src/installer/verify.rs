@@ -15,6 +15,7 @@ mod rehearsal;
 mod report;
 mod sandbox;
 mod scratch;
+pub(crate) mod sign_in;
 mod sources;
 mod trial;
 mod unavailable;
@@ -37,7 +38,7 @@ use bko_runtime::os::Stops;
 use self::scratch::Scratch;
 use self::trial::Trial;
 
-/// The verb, below `cluster`.
+/// This verb and `upgrade`, which also needs every family, below `cluster`.
 pub(crate) const VERBS: Verbs = Verbs::of::<Verb>();
 
 type Outcome<T = ()> = Result<T, Failure>;
@@ -53,6 +54,13 @@ enum Verb {
         "cluster verify --clean  # Only remove the leftovers of a killed run",
     ])]
     Verify(Box<VerifyArgs>),
+    /// Install a signed release, and roll it back if anything stops working; safe to run again, even after a crash
+    #[command(examples = [
+        "cluster upgrade  # Show the newest release's notes and plan, and ask",
+        "cluster upgrade --check  # Only show them",
+        "cluster upgrade 0.4.1 --yes -- --confirm-prune  # Install this release, and allow the deletions of its plan",
+    ])]
+    Upgrade(Box<super::upgrade::UpgradeArgs>),
 }
 
 #[derive(clap::Args)]
@@ -83,7 +91,10 @@ struct VerifyArgs {
 
 impl Run for Verb {
     fn run(self, global: &Global) -> ExitCode {
-        let Self::Verify(args) = self;
+        let args = match self {
+            Self::Verify(args) => args,
+            Self::Upgrade(args) => return super::upgrade::run(&args, global),
+        };
         let result = block_on(Box::pin(run(&args, global)));
         bko_engine::cli::report::failed(args.output.output, &result);
         exit::finish(result)
@@ -155,6 +166,9 @@ async fn families(trial: &Trial<'_>, scratch: &Scratch) {
         }),
         Box::pin(delivery::verify(trial, scratch)),
         Box::pin(app::verify(trial, scratch)),
-        Box::pin(web::console(trial)),
+        Box::pin(async {
+            web::console(trial).await;
+            sign_in::verify(trial).await;
+        }),
     );
 }

@@ -62,6 +62,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         farm::tests(),
         forms::tests(),
         inspection::tests(),
+        crate::apps::notify::upgrades::tests(),
         limits::tests(),
         people::tests(),
         kept::tests(),

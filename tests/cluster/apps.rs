@@ -27,7 +27,7 @@ mod imports;
 mod kinds;
 mod listing;
 mod model;
-mod notify;
+pub(crate) mod notify;
 mod openness;
 mod ops;
 mod previews;
@@ -35,6 +35,7 @@ mod private_addresses;
 mod process_images;
 mod processes;
 mod refusals;
+mod rehearsed_update;
 mod released;
 mod releases;
 mod restic;
@@ -93,6 +94,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         standby::tests(),
         stores::tests(),
         updates::tests(),
+        rehearsed_update::tests(),
         crashes::tests(),
         notify::tests(),
         previews::tests(),

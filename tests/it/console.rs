@@ -103,7 +103,11 @@ fn it_has_the_parts_and_the_rights_of_the_families_that_are_installed() {
         let rendered = embedded(profile, set).unwrap();
         let (mut settings, rights) = (settings(&rendered), grants(&rules(&rendered).into()));
         let installation = settings["parts"].as_object_mut().unwrap().remove("installation");
-        assert_eq!(installation, Some(json!({"namespace": "buildkit-operator"})));
+        let mut expected = json!({"namespace": "buildkit-operator"});
+        if parts.get("apps").is_some() {
+            expected["driftReport"] = json!(["bko-apps", "bko-notify-expiry"]);
+        }
+        assert_eq!(installation, Some(expected));
         assert_eq!([&settings["parts"], &settings["url"]], [&parts, &json!(url)]);
         assert_eq!(settings["behindEdge"], profile == "apps");
         for (family, right) in [

@@ -157,6 +157,8 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("monitors.disabledAlerts", ..) => json!(["DaemonFailed"]),
         ("backup.url", ..) => json!("s3://backups/other"),
         ("prometheus.alertmanagers", ..) => json!(["https://alerts.example.com"]),
+        ("upgrades.window", ..) => json!("Sun 01:00-03:00"),
+        ("upgrades.releases", ..) => json!("https://releases.example.com"),
         ("backup.schedule", ..) => json!("0 4 * * *"),
         ("backup.recipients", ..) => json!(["age1sk9szvz0p7tt95e7fsm3pv6p28tn4d78a4n2l898dtmj22fzsawq4wgjre"]),
         (_, _, Some("resolver")) => json!(["192.0.2.53"]),
@@ -196,7 +198,12 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
 }
 
 /// Values that change no object, and why they are there all the same.
-const WITHOUT_OBJECTS: [(&str, &str); 4] = [
+const WITHOUT_OBJECTS: [(&str, &str); 9] = [
+    ("upgrades.automatic", "`cluster upgrade` reads it from the record"),
+    ("upgrades.window", "`cluster upgrade` reads it from the record"),
+    ("upgrades.minAge", "`cluster upgrade` reads it from the record"),
+    ("upgrades.releases", "`cluster upgrade` reads it from the record"),
+    ("upgrades.keys", "`cluster upgrade` reads it from the record"),
     ("drillComponents", "it chooses among own components"),
     ("apps.builderRunImage", "`images list` prints it"),
     ("images.repository", "the command line names the image by it"),

@@ -205,3 +205,30 @@ fn the_nightly_backup_reads_secrets_in_the_installations_namespaces_and_in_no_ot
     assert_eq!(bko_backup_cluster::homes(&rendered, &values), granted.iter().copied().collect());
     assert!(granted.contains(&"dk-c0") && !granted.contains(&"ci"), "{granted:?}");
 }
+
+/// Root's timer takes its address and its keys from the record, and the journal beside it can start a rollback.
+#[test]
+fn no_account_of_the_platform_can_write_the_record_or_the_state_of_upgrades() {
+    let set = ["delivery.enabled=true", "console.enabled=true", "backup.url=/mnt/backups"].map(str::to_owned);
+    let rendered = rendered("apps", set.into());
+    let is_there = |object: &&bko_base::object::Object| {
+        object.id.namespace.as_ref().is_none_or(|namespace| *namespace == rendered.operator_namespace)
+    };
+    let has = |list: &serde_json::Value, words: &[&str]| {
+        list.as_array().into_iter().flatten().any(|item| words.iter().any(|word| item == word))
+    };
+    let mut rules_seen = 0;
+    for binding in rendered.objects.iter().filter(is_there).filter(|object| object.id.kind.ends_with("RoleBinding")) {
+        let named = &binding.body["roleRef"];
+        let mut roles = rendered.objects.iter().filter(is_there);
+        let role = roles.find(|role| named["kind"] == role.id.kind && named["name"] == role.id.name);
+        for rule in role.and_then(|role| role.body["rules"].as_array()).into_iter().flatten() {
+            let writes = has(&rule["verbs"], &["*", "create", "update", "patch", "delete", "deletecollection"]);
+            let names = &rule["resourceNames"];
+            let reaches = names.is_null() || has(names, &["bko-install", "bko-install-export", "bko-upgrade"]);
+            assert!(!(writes && reaches && has(&rule["resources"], &["*", "configmaps"])), "{}: {rule}", binding.id);
+            rules_seen += 1;
+        }
+    }
+    assert!(rules_seen > 10, "{rules_seen}");
+}

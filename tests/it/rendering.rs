@@ -683,6 +683,8 @@ fn every_declared_value_is_used() {
     read.push_str("images.mirrorAddons apps.builderRunImage ");
     // The renderer itself chooses own components by this one.
     read.push_str("drillComponents ");
+    // Only `cluster upgrade` reads these.
+    read.push_str("upgrades.automatic upgrades.keys upgrades.minAge upgrades.releases upgrades.window ");
     read.extend(bundle.certificates.iter().map(|(_, text)| text.as_str()));
     for component in bundle.components.values() {
         read.extend(component.files.iter().map(|(_, text)| text.as_str()));

@@ -129,6 +129,52 @@ fn the_release_archive_is_complete_and_the_same_each_time() {
     assert!(!folder.join("three").exists());
 }
 
+#[test]
+#[ignore = "needs the release tools; run make test"]
+fn the_list_of_releases_grows_across_a_change_of_keys_and_is_never_unsigned() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |script: &str| sh(folder.path(), script);
+    let [old, new] = ["old", "new"].map(|name| run(&format!("release-list.sh new-key {name}")));
+    run(
+        "cat new old >both; mkdir dist; for v in 0.1.0 0.2.0 0.3.0; do echo a >dist/bko-install-$v-x86_64-linux.tar.gz; done",
+    );
+    assert_eq!(run("stat -c %a old"), "600");
+    assert!(
+        run("release-list.sh add dist 0.1.0 2>&1; ! test -e dist/releases.json").contains("BKO_RELEASE_KEY is not set")
+    );
+
+    run("BKO_RELEASE_KEY=old BKO_RELEASE_PUBLISHED=2020-02-03T04:05:06Z release-list.sh add dist 0.1.0");
+    let refused = run("! BKO_RELEASE_KEY=new release-list.sh add dist 0.2.0 2>&1");
+    assert!(refused.contains("has signed the earlier list"), "{refused}");
+    let refused = run(&format!("! BKO_RELEASE_KEY=old BKO_RELEASE_PUBLIC_KEYS={new} release-list.sh sign dist 2>&1"));
+    assert!(refused.contains("no key of BKO_RELEASE_PUBLIC_KEYS"), "{refused}");
+    assert_eq!(
+        run("jq -r '.keys[], .releases[].published' dist/releases.json"),
+        format!("{old}\n2020-02-03T04:05:06Z")
+    );
+
+    run("BKO_RELEASE_KEY=both BKO_RELEASES_URL=https://example.org/v/ release-list.sh add dist 0.2.0");
+    let (text, signatures) = (run("cat dist/releases.json") + "\n", run("cat dist/releases.json.sig"));
+    for key in [&old, &new] {
+        let mut trust = bko_signature::Trust::default();
+        trust.add_key("key", &format!("-----BEGIN PUBLIC KEY-----\n{key}\n-----END PUBLIC KEY-----\n")).unwrap();
+        assert_eq!(signatures.lines().filter(|line| trust.verifies_blob(text.as_bytes(), line)).count(), 1);
+    }
+    let list: serde_json::Value = serde_json::from_str(&text).unwrap();
+    let added = &list["releases"][0];
+    assert_eq!(list["keys"], serde_json::json!([new]));
+    assert_eq!(list["releases"][1]["version"], "0.1.0");
+    assert_eq!(added["upgradesFrom"], bko_core::plan::PREVIOUS_RELEASE.to_string());
+    assert_eq!(added["archives"]["amd64"]["url"], "https://example.org/v/bko-install-0.2.0-x86_64-linux.tar.gz");
+    assert_eq!(added["archives"]["amd64"]["sha256"], run("echo a | sha256sum | cut -c-64"));
+    let notes = added["notes"].as_str().unwrap();
+    assert!(include_str!("../../CHANGELOG.md").contains(&format!("## 0.2.0\n\n{notes}\n\n## 0.1.0")), "{notes}");
+
+    let refused =
+        run("sed -i s/2020/2019/ dist/releases.json; ! BKO_RELEASE_KEY=both release-list.sh add dist 0.3.0 2>&1");
+    assert!(refused.contains("has signed the earlier list"), "{refused}");
+}
+
 /// What sbom.py makes of an SBOM as cargo-cyclonedx writes it, for the references of the package and of a member.
 fn settled(root: &str, member: &str, run: u8) -> String {
     let folder = tempfile::tempdir().unwrap();

@@ -61,6 +61,7 @@ mod takeover;
 mod terminal;
 mod times;
 mod unattended;
+mod upgrades;
 mod uploads;
 mod verify;
 mod volumes;
@@ -133,6 +134,7 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
         test!(kills::a_killed_run_loses_nothing_older),
     ];
     let guide = test!(server::guide::one_command_sets_up_a_small_server_and_another_restores_it);
+    let self_upgrade = test!(upgrades::a_server_upgrades_itself_or_returns);
     let one_server = [
         test!(server_life::a_server_is_used_backed_up_lost_and_restored).limit(Duration::from_secs(3600)),
         test!(private_images::every_pod_pulls_from_a_registry_with_a_login),
@@ -171,8 +173,10 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
         (Part::Machines, 7000, vec![guide.on_k3s_with(server::guide::SIZE)]),
         (Part::Machines, 2400, one_server.map(Test::on_k3s).into()),
         (Part::Machines, 7000, unattended.map(Test::on_k3s).into()),
+        (Part::Machines, 14_400, vec![self_upgrade.on_k3s_with(upgrades::SIZE)]),
         (Part::Integrations, 1200, integrations),
         (Part::Apps, 1200, repositories),
+        (Part::Apps, 1200, vec![test!(stacks::rehearsed_update::a_destructive_image_never_reaches_production)]),
         (Part::Apps, 3000, vec![test!(stacks::compose_files_run_and_come_back)]),
     ];
     let guards = groups.into_iter().flat_map(|(part, seconds, stories)| {

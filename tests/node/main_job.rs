@@ -56,7 +56,8 @@ async fn verify(world: &World) -> Result<()> {
     let dns = world.internet.dns.address();
     let script =
         format!("SSL_CERT_FILE=roots.pem bko-install cluster verify --only delivery,console --dns-server {dns}");
-    mentions(&patiently(world, "", &script).await?, &["ok    delivery", "ok    console", "ok    removal", " 0 failed"])
+    let expected = ["ok    delivery", "ok    console", "ok    sign-in", "ok    removal", " 0 failed"];
+    mentions(&patiently(world, "", &script).await?, &expected)
 }
 
 /// Runs a script that builds or starts servers, which may take longer than one step is allowed.

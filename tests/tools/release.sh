@@ -1,8 +1,8 @@
 #!/bin/bash
 # Writes a release's archive with its checksum, and SHA256SUMS and install.sh for that version's archives: `make release`.
-#   [BKO_RELEASES_URL=URL] release.sh EXECUTABLE NOTICES SBOM OUT-FOLDER
-# The same files give the same bytes. The executable is run for its version, man pages and completions, under qemu-user
-# if it is for the other architecture.
+#   [BKO_RELEASES_URL=URL] [BKO_RELEASE_KEY=FILE] release.sh EXECUTABLE NOTICES SBOM OUT-FOLDER
+# With a key, release-list.sh adds the release to the signed list. But for that list, the same files give the same bytes.
+# The executable is run for its version, man pages and completions, under qemu-user if it is for the other architecture.
 set -euo pipefail
 export LC_ALL=C
 unset TAR_OPTIONS GZIP
@@ -62,3 +62,4 @@ mv -- "$scratch/$name.tar.gz" "$scratch/$name.tar.gz.sha256" "$out"
 (cd -- "$out" && sha256sum "bko-install-$version"-{aarch64,x86_64}-linux.tar.g[z] >SHA256SUMS)
 "$project/tests/tools/install-script.sh" "$out" "$version"
 echo "wrote $out/$name.tar.gz, its .sha256, SHA256SUMS and install.sh: $said"
+"$project/tests/tools/release-list.sh" add "$out" "$version"

@@ -139,7 +139,7 @@ pub(crate) enum Verb {
     /// Back up the data, and release the images whose tags have moved
     #[command(examples = [
         "app update --check -a shop  # Show which image tags have moved",
-        "app update -a shop  # Back up the volumes and databases, and release the new images",
+        "app update -a shop  # Rehearse the new images, back up the data, and release them",
     ])]
     Update(update::UpdateArgs),
     /// Create a new release with the same content, and replace all instances

@@ -135,7 +135,7 @@ fn adapt_app(app: &mut Value) -> Result<()> {
     // The DNS record that verified a host may be gone by now, so the host needs no new verification.
     let verified = status.domains.into_iter().filter(|domain| domain.served || domain.restored);
     let domains = Vec::from_iter(verified.map(|domain| Domain { restored: true, ..domain }));
-    for stale in ["conditions", "processes", "domains", "sites", "ports", "restored", "prestart"] {
+    for stale in ["conditions", "processes", "domains", "sites", "ports", "restored", "prestart", "update"] {
         remove(app, "/status", stale);
     }
     let fresh = FreshStatus { phase: AppPhase::Pending, restored: Restored::default(), domains };

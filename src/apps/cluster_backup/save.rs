@@ -149,7 +149,9 @@ async fn read(installation: &Installation) -> Result<BTreeMap<String, Vec<Value>
         if plural == AddonKind::MariaDb.plural() && api::get(client, &format!("{path}?limit=1")).await?.is_none() {
             continue;
         }
-        objects.extend(api::list(client, &path).await?);
+        // The copies of a rehearsal are temporary, and the archive has no Rehearsal that would delete them.
+        let listed = api::list(client, &path).await?;
+        objects.extend(listed.into_iter().filter(|object| Live(object).label(label::REHEARSAL).is_none()));
     }
     for binding in api::list(client, "/apis/rbac.authorization.k8s.io/v1/rolebindings").await? {
         let role = decode::<RoleBinding>(&binding)?.role_ref;

@@ -31,6 +31,11 @@ pub trait Environment: Send + Sync {
         if query.user.is_some() { unanswered() } else { self.image(&query.reference, &query.credentials, nodes) }
     }
 
+    /// The digest that a tag names now.
+    fn digest<'a>(&'a self, _query: &'a ImageQuery) -> Lookup<'a, String> {
+        unanswered()
+    }
+
     /// A label of an image, if it has it.
     fn label<'a>(
         &'a self,

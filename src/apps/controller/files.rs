@@ -26,6 +26,7 @@ use futures::future::BoxFuture;
 
 use crate::environment::{DnsAnswer, Environment, Lookup};
 use crate::guarded::GuardedClients;
+use crate::registries::Registries;
 use crate::{forge, git, images, mirrors, pull_requests, traefik};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -175,6 +176,15 @@ impl Environment for Files {
             let (loaded, ImageQuery { reference, user, credentials }) = (self.loaded(), query);
             let found = loaded.look_up(reference, user.as_deref(), credentials, nodes).await;
             found.map(|(image, _)| image)
+        })
+    }
+
+    fn digest<'a>(&'a self, query: &'a ImageQuery) -> Lookup<'a, String> {
+        Box::pin(async move {
+            let loaded = self.loaded();
+            let (config, open) = (loaded.settings.config.clone(), loaded.registries.clone());
+            let registries = Registries::with_clients(config, open, loaded.guarded_registries.clone());
+            images::digest(&registries, query).await
         })
     }
 

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use bko_apps_core::api::Image;
 use bko_apps_core::image;
-use bko_apps_core::reconcile::Unavailable;
+use bko_apps_core::reconcile::{ImageQuery, Unavailable};
 use bko_base::json;
 use bko_registry::{Class, Client, Credentials, Error, Reference, Repository};
 use serde_json::Value;
 
 use crate::layers;
+use crate::registries::Registries;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const LARGEST_CONFIG: u64 = 4 << 20;
@@ -34,6 +35,20 @@ pub(crate) async fn look_up(
     let host = reference.repository.host();
     let late = |_| Unavailable::Away(format!("the registry \"{host}\" did not respond in time"));
     tokio::time::timeout(TIMEOUT, read(&client, reference, pinned, user, nodes)).await.map_err(late)?
+}
+
+/// The digest that a tag names now. A failure names the image.
+pub(crate) async fn digest(registries: &Registries, query: &ImageQuery) -> Result<String, Unavailable> {
+    let named = |why: String| format!("{}: {why}", query.reference);
+    let reference = query.reference.parse::<Reference>();
+    let reference = reference.map_err(|error| Unavailable::Missing(named(error.to_string())))?;
+    let logins = Vec::from_iter(query.credentials.iter().map(|text| text.as_bytes().to_vec()));
+    let late = |_| Unavailable::Away(named("its registry did not respond in time".into()));
+    let answer = tokio::time::timeout(TIMEOUT, registries.resolve(&reference, &logins)).await.map_err(late)?;
+    answer.map(|digest| digest.to_string()).map_err(|error| match classify(error) {
+        Unavailable::Missing(why) => Unavailable::Missing(named(why)),
+        Unavailable::Away(why) | Unavailable::RateLimited(why) => Unavailable::Away(named(why)),
+    })
 }
 
 async fn read(

@@ -18,6 +18,8 @@ use tokio_util::task::AbortOnDropHandle;
 const FAILED: Duration = Duration::from_secs(30);
 const CHECKS: Duration = Duration::from_secs(10);
 const AFTER_REFUSAL: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+/// The digests of tags are remembered for longer than a scheduled update may begin late, so each check asks once.
+const TAGS: Duration = Duration::from_secs(900);
 /// No cache lags for so long. An object that is in the way for longer is somebody else's.
 const LAG: Duration = Duration::from_secs(20);
 
@@ -35,6 +37,7 @@ struct Memory {
     watch: Option<AbortOnDropHandle<()>>,
     head: Remembered<String>,
     checks: Remembered<Vec<Check>>,
+    tags: Remembered<Vec<String>>,
     rest: Option<Rest>,
     /// The object that could not be created, and since when.
     obstacle: Option<(String, Instant)>,
@@ -105,6 +108,16 @@ impl Projects {
         ask: impl Future<Output = Answer<Vec<Check>>>,
     ) -> Answer<Vec<Check>> {
         self.recall(key, |memory| &mut memory.checks, question, poll.min(CHECKS), ask).await
+    }
+
+    /// The digests of the tags in this question: the remembered ones, or else those of `ask`.
+    pub(crate) async fn tags(
+        &self,
+        key: &Key,
+        question: &Question,
+        ask: impl Future<Output = Answer<Vec<String>>>,
+    ) -> Answer<Vec<String>> {
+        self.recall(key, |memory| &mut memory.tags, question, TAGS, ask).await
     }
 
     async fn recall<T: Clone>(

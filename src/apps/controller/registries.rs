@@ -41,6 +41,11 @@ impl Registries {
         Ok(Self { config, open, guarded })
     }
 
+    /// Uses clients that exist. `guarded` asks every registry that the installation's values do not name.
+    pub(crate) fn with_clients(config: Config, open: Client, guarded: Client) -> Self {
+        Self { config, open, guarded }
+    }
+
     /// The digest that a deploy of this image would get: that of the first mirror that has it, or else its registry's.
     ///
     /// # Errors

@@ -24,6 +24,7 @@ mod report;
 mod schedule;
 mod stack;
 mod status;
+mod update;
 mod variables;
 mod volume;
 
@@ -48,6 +49,7 @@ pub use report::*;
 pub use schedule::*;
 pub use stack::*;
 pub use status::*;
+pub use update::*;
 pub use variables::*;
 pub use volume::*;
 
@@ -80,6 +82,8 @@ pub mod label {
     pub const TEMPLATE: &str = "shpyrd.io/template";
     /// On all that a rehearsal runs: its number.
     pub const REHEARSAL: &str = "shpyrd.io/rehearsal";
+    /// On the pods with the app's code in the rehearsal of an update. They reach each other on every port.
+    pub const REHEARSED_PROCESS: &str = "shpyrd.io/rehearsed-process";
     /// The number of a build.
     pub const BUILD: &str = "shpyrd.io/build";
     /// On the Job and the pod of a build: they were made ahead of it. The Build's status says whether it uses them.
@@ -152,6 +156,8 @@ pub mod annotation {
     /// On an App: `true@` or `false@`, and the `shpyrd.io/deployed-at` of the deploy that is rehearsed, or is not.
     /// On a Release: the same from its deploy, `true` from an earlier one of its image, or `enabled` from the setting.
     pub const REHEARSE: &str = "shpyrd.io/rehearse";
+    /// On a Release with the new images of an update: its rehearsal starts all processes on copies of all data.
+    pub(crate) const REHEARSE_UPDATE: &str = "shpyrd.io/rehearse-update";
     /// On an App: [`crate::rehearsal_request::RehearsalRequest`] in JSON. Each new one is rehearsed, and not released.
     pub const DRY_RUN: &str = "shpyrd.io/dry-run";
     /// On an App: the UID of a held Rehearsal, `@`, and who accepts it.

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::api::{
     AddonStatus, AppSpec, Backups, DataBackups, DataRecovery, DataStatus, DatabaseLog, MariaDb, ObjectBucket, Postgres,
-    RESTORED, Recovery, Redis, Volume, annotation,
+    RESTORED, Recovery, Redis, Volume, annotation, label,
 };
 use crate::bindings::AddonKind;
 use crate::data_kind::DataKind;
@@ -139,6 +139,11 @@ impl BackupSource {
             Details::Redis(store) => store.spec.storage.as_deref(),
             Details::Bucket(_) => None,
         }
+    }
+
+    /// Whether it is a rehearsal's temporary copy of a volume.
+    pub fn is_of_rehearsal(&self) -> bool {
+        self.metadata.label(label::REHEARSAL).is_some()
     }
 
     /// Whether the data is meant to last, which is false only for a Redis that is a cache.

@@ -41,7 +41,7 @@
 //! | [`template`] | `${NAME}` in the variables and files of a process |
 //! | [`switches`] | which variables a change of bindings would move to other data |
 //! | `backup_stop`, `image_copy` | the stop of a volume's writers for a backup; the copies of a stack's images |
-//! | `update_point`, `volume_moves` | what `app update` records; the volumes that its rollback mounts instead |
+//! | `update_point`, `volume_moves` | what an update records; the volumes that its rollback mounts instead |
 //! | `fit` | whether a size fits the nodes |
 //! | `scheduler` | why the scheduler cannot place a pod |
 //! | [`attempt`] | a change that did not go live, and the settings that an App returns to |

@@ -196,8 +196,8 @@ const WRITE: &[&str] = &["create", "update", "delete"];
 
 /// The controller's ClusterRole. It reads no Secret and no pod. It writes statuses, and the finalizers of add-ons,
 /// since a namespace that is being deleted loses its Role first. It also writes what the `shpyrd.yaml` of a source asks
-/// for, rehearsals, and the snapshots from which volumes are backed up, since an upgrade does not renew the Roles of
-/// projects.
+/// for, rehearsals with their copies of volumes, and the snapshots from which volumes are backed up, since an upgrade
+/// does not renew the Roles of projects.
 pub const CLUSTER: &[Rule] = role![
     (GROUP, "apps", &["get", "list", "watch", "update"]),
     (GROUP, "apps/status", &["update"]),
@@ -205,7 +205,7 @@ pub const CLUSTER: &[Rule] = role![
     (GROUP, "releases", WATCH),
     (GROUP, "rehearsals", &["get", "list", "watch", "create", "update", "delete"]),
     (GROUP, "rehearsals/status", &["update"]),
-    (GROUP, "volumes", &["list", "watch", "create", "update"]),
+    (GROUP, "volumes", &["list", "watch", "create", "update", "delete"]),
     (GROUP, ADDONS, &["get", "list", "watch", "create", "update", "patch"]),
     (GROUP, ADDON_STATUSES, &["update"]),
     ("apps", "deployments", WATCH),

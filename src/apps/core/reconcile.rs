@@ -73,6 +73,7 @@ mod status;
 mod stopped_writers;
 mod stores;
 mod support;
+mod updates;
 mod upstreams;
 mod volume_points;
 mod volumes;
@@ -257,6 +258,15 @@ pub enum Question {
     Random,
     /// Several images at once. Each answer goes into [`Answers::images`] under [`ImageQuery::key`].
     Images(Vec<ImageQuery>),
+    /// The digests that some tags name. An answer may be reused while the question is the same.
+    Tags {
+        /// The images, each with a tag.
+        images: Vec<ImageQuery>,
+        /// When the check was due.
+        due: Timestamp,
+        /// The live release, which may be newer than an earlier answer.
+        live: Option<u32>,
+    },
 }
 
 /// One image of a question.
@@ -292,6 +302,8 @@ pub struct Answers {
     pub images: BTreeMap<String, Result<Image, Unavailable>>,
     /// To [`Question::Stores`], by reference.
     pub stores: BTreeMap<String, Result<Option<String>, Unavailable>>,
+    /// To [`Question::Tags`], in the order of its images, or else the first failure.
+    pub tags: Option<Result<Vec<String>, Unavailable>>,
     /// To [`Question::Head`].
     pub head: Option<Result<String, Unavailable>>,
     /// To [`Question::Changed`].

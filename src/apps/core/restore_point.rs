@@ -3,13 +3,21 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use crate::api::{Binding, Release, RestorePoint};
+use bko_base::json;
+use serde_json::{Map, Value};
+
+use crate::api::{Binding, Recovery, Release, RestorePoint};
 use crate::bindings::AddonKind;
 use crate::data_kind::DataKind;
+use crate::{project, volume_moves};
 
 /// The longest name of an add-on.
 pub const LONGEST_NAME: usize = 40;
+/// How many names are tried for a copy.
+pub const MAX_NAME_ATTEMPTS: u32 = 20;
 const BEFORE: &str = "-before-v";
+/// The fields of a spec that a copy does not get.
+const NOT_COPIED: [&str; 5] = ["fromSnapshot", "secretName", "deletionPolicy", "urlFrom", "provider"];
 
 /// A name without the ending that [`copy_name`] adds.
 pub(crate) fn original_name(name: &str) -> &str {
@@ -22,6 +30,25 @@ pub fn copy_name(original: &str, longest: usize, release: u32, attempt: u32) -> 
     let start = original_name(original);
     let start = &start[..start.floor_char_boundary(longest.saturating_sub(end.len()))];
     format!("{}{end}", start.trim_end_matches('-'))
+}
+
+/// The name of a volume or a database with the data from before a release. Each `attempt` gives another name.
+pub fn name_of_copy(kind: DataKind, original: &str, release: u32, attempt: u32) -> String {
+    let longest = if kind == DataKind::Volume { project::LONGEST_NAME } else { LONGEST_NAME };
+    copy_name(original, longest, release, attempt)
+}
+
+/// The spec of a copy: the original's settings, without what ties it to its data. `original` is the whole object.
+pub fn copied_spec(kind: DataKind, original: &Value, recovery: &Recovery) -> Map<String, Value> {
+    let mut spec = original["spec"].as_object().cloned().unwrap_or_default();
+    spec.retain(|field, _| !NOT_COPIED.contains(&field.as_str()));
+    spec.insert("recovery".into(), json::to_value(recovery));
+    // A database gets the server that wrote the dump, even if the default has changed since.
+    let status = &original["status"];
+    let provider = status["provider"].as_str().filter(|name| *name != "external");
+    let server = [("provider", provider), ("version", status["version"].as_str().filter(|_| kind.is_database()))];
+    spec.extend(server.into_iter().filter_map(|(field, value)| Some((field.to_owned(), Value::from(value?)))));
+    spec
 }
 
 impl Release {
@@ -73,6 +100,14 @@ impl Moves {
     pub fn add(&mut self, kind: AddonKind, old: &str, new: &str) {
         let prefix = Self::prefix(kind);
         self.0.insert(format!("{prefix}{old}"), format!("{prefix}{new}"));
+    }
+
+    /// Lets the volume or the database `new` take the place of `old`.
+    pub fn add_data(&mut self, kind: DataKind, old: &str, new: &str) {
+        match kind.addon() {
+            Some(addon) => self.add(addon, old, new),
+            None => self.0.extend([(volume_moves::key(old), new.to_owned())]),
+        }
     }
 
     /// What stands before the name of a database, since those of two kinds may have the same name.

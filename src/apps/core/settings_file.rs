@@ -31,7 +31,7 @@ pub const NAMES: [&str; 3] = ["shpyrd.yaml", SHARED_NAME, "shpyrd.yml"];
 /// Other platforms have a file of this name too.
 pub const SHARED_NAME: &str = "app.yaml";
 /// The fields of an App's spec that the file replaces.
-pub const COVERED: [&str; 16] = [
+pub const COVERED: [&str; 17] = [
     "build",
     "processes",
     "env",
@@ -40,6 +40,7 @@ pub const COVERED: [&str; 16] = [
     "globals",
     "rollout",
     "rehearsal",
+    "updates",
     "domains",
     "tls",
     "edge",
@@ -52,7 +53,7 @@ pub const COVERED: [&str; 16] = [
 /// The keys at the top that are no fields of an App's spec.
 pub const OWN: [&str; 6] = ["name", "project", "app", "create", "subPath", "catalog"];
 /// Keys that the `app.yaml` of any program may have. Only beside another setting do they speak for a file of ours.
-const COMMON: [&str; 5] = ["config", "compatibility", "edge", "volumes", "create"];
+const COMMON: [&str; 6] = ["config", "compatibility", "edge", "volumes", "updates", "create"];
 /// The keys that close an app.
 const CLOSING: [&str; 2] = ["access", "exposure"];
 

@@ -15,6 +15,7 @@ pub(crate) mod problem;
 mod processes;
 mod rehearsal;
 mod types;
+mod updates;
 mod values;
 pub(crate) mod variable_name;
 pub(crate) mod volumes;
@@ -119,6 +120,7 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     builds::check("", &spec.build)?;
     reach(spec, config)?;
     rehearsal::check(&spec.rehearsal).or_else(|fault| invalid(format!("rehearsal.{fault}")))?;
+    updates::check(&spec.updates).or_else(|fault| invalid(format!("updates.{fault}")))?;
     let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);
     if quantity::seconds(spec.rollout.watch.as_ref(), 0) >= deadline.max(1) {
         return invalid(format!("rollout.watch: expected less than rollout.deadline, which is {deadline}s"));

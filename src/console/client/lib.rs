@@ -12,6 +12,7 @@
 //! | [`failure`], [`reason`], [`is_temporary`] | what went wrong |
 //! | [`find`] | which console, and as whom |
 //! | [`has_owner`], [`owner_link`] | the first owner, by kubeconfig |
+//! | [`Forward`] | a port forward to the console |
 //! | [`Verb`], [`VERBS`] | `login`, the verbs about people, `cluster dashboard` and `cluster token` |
 
 mod address;
@@ -31,6 +32,6 @@ pub use error::{failure, is_temporary, reason};
 pub use request::{Request, Transport};
 pub use saved::find;
 pub use session::{Received, Session, SessionInput};
-pub use verbs::{ClusterVerb, Invocation, VERBS, Verb, browse, has_owner, owner_link, read_secret};
+pub use verbs::{ClusterVerb, Forward, Invocation, VERBS, Verb, browse, has_owner, owner_link, read_secret};
 
 type Outcome<T = ()> = Result<T, Failure>;

@@ -23,6 +23,7 @@ use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, exit,
 use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 
 pub use cluster::Verb as ClusterVerb;
+pub use forward::Forward;
 pub use login::browse;
 pub use owner_link::{has_owner, owner_link};
 pub use prompt::secret as read_secret;

@@ -49,7 +49,7 @@ async fn expire_audit(console: &Console) -> bko_api::Outcome<()> {
 }
 
 async fn publish_tokens(console: &Console, requests: &Requests) -> anyhow::Result<()> {
-    let Some((namespace, name)) = &console.settings.token_report else { return Ok(()) };
+    let Some(place) = &console.settings.token_report else { return Ok(()) };
     let tokens = console.store.expiring_tokens().await.map_err(|problem| anyhow!("{problem}"))?;
     let tokens = tokens.into_iter().map(|it| ExpiringToken {
         id: it.id,
@@ -57,14 +57,26 @@ async fn publish_tokens(console: &Console, requests: &Requests) -> anyhow::Resul
         email: it.email,
         expires_at: it.expires_at,
     });
-    let report = serde_json::to_string(&Vec::from_iter(tokens))?;
+    publish_list(requests, place, KEY, &Vec::from_iter(tokens)).await
+}
 
+/// Stores a list as JSON under one key of a ConfigMap that the notifier reads, unless it is there already.
+///
+/// # Errors
+/// When the ConfigMap is missing, or cannot be written.
+pub async fn publish_list(
+    requests: &Requests,
+    (namespace, name): &(String, String),
+    key: &str,
+    list: &[impl Serialize],
+) -> anyhow::Result<()> {
+    let report = serde_json::to_string(list)?;
     let maps = requests.of::<ConfigMap>(Some(namespace.as_str()));
     let map: Option<ConfigMap> = maps.get(name).await?;
     let mut map = map.with_context(|| format!("the ConfigMap {namespace}/{name} is missing"))?;
     let data = map.data.get_or_insert_default();
-    if data.get(KEY).map_or("[]", String::as_str) != report {
-        data.insert(KEY.into(), report);
+    if data.get(key).map_or("[]", String::as_str) != report {
+        data.insert(key.into(), report);
         maps.update(name, &map).await?;
     }
     Ok(())

@@ -51,4 +51,6 @@ mod trail;
 pub use args::{Flags, ROLE};
 pub use dashboard::sections;
 pub use endpoints::{document, routes};
+pub use expiry::publish_list;
 pub use settings::{Limits, Oidc, Settings};
+pub use sign_in::hash_password;

@@ -45,6 +45,7 @@ use axum::{Json, Router};
 use bko_api::Endpoint;
 
 use crate::console::Console;
+pub use hashing::hash_password;
 use visit::page;
 
 /// For the visitors' listener.

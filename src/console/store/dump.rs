@@ -29,11 +29,12 @@ pub(crate) const SETTINGS: &str = "
   SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = '30s';
   SET LOCAL idle_in_transaction_session_timeout = '10min'";
 
-const TABLES: &str = r"
+/// It ends with the condition on the schema.
+const TABLES: &str = "
   SELECT coalesce(json_object_agg(quote_ident(relname), (
     SELECT coalesce(json_agg(quote_ident(attname) ORDER BY attnum), '[]') FROM pg_attribute
     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = '')), '{}')
-  FROM pg_class c WHERE relnamespace = to_regnamespace('bko_console') AND relkind = 'r' AND relname NOT LIKE '\_bko\_%'";
+  FROM pg_class c WHERE relkind = 'r' AND relnamespace =";
 
 const SEQUENCES: &str = "
   SELECT coalesce(json_object_agg(quote_ident(sequencename), last_value), '{}')
@@ -97,8 +98,14 @@ pub(crate) async fn run(client: &Client, sql: &str) -> Outcome<()> {
     client.batch_execute(sql).await.map_err(failure)
 }
 
+/// The tables that a dump holds.
 pub(crate) async fn tables(client: &Client) -> Outcome<Tables> {
-    ask(client, TABLES).await
+    Ok(tables_in(client, NAME).await?.into_iter().filter(|(table, _)| !table.starts_with("_bko_")).collect())
+}
+
+/// All tables of a schema.
+pub(crate) async fn tables_in(client: &Client, schema: &str) -> Outcome<Tables> {
+    ask(client, &format!("{TABLES} to_regnamespace('{schema}')")).await
 }
 
 pub(crate) fn names(tables: &Tables) -> String {

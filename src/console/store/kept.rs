@@ -8,7 +8,7 @@ use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
 use crate::address::Settings;
-use crate::dump::{self, SETTINGS, ask, failure, run};
+use crate::dump::{self, SETTINGS, Summary, ask, failure, run};
 use crate::{Loaded, Outcome, load, schema, unavailable};
 
 /// Bytes of one row.
@@ -92,6 +92,26 @@ async fn select(client: &Client, version: i64, mut to: DuplexStream) -> Outcome<
     Ok(())
 }
 
+/// The highest version up to `known` of which a dump is kept.
+pub(crate) async fn latest(client: &Client, known: usize) -> Outcome<Option<i64>> {
+    if !ask::<bool>(client, "SELECT to_json(to_regclass('bko_console._bko_dumps') IS NOT NULL)").await? {
+        return Ok(None);
+    }
+    ask(client, &format!("SELECT max(version) FROM bko_console._bko_dumps WHERE version <= {known}")).await
+}
+
+/// Fills the tables that the transaction of `client` has just created from the kept dump of this version.
+pub(crate) async fn fill(settings: &Settings, client: &Client, version: usize) -> Outcome<Summary> {
+    let (reader, (to, from)) = (settings.client().await?, duplex(PART));
+    let filling = async {
+        let mut lines = load::Lines::new(from);
+        let header = load::header(&lines.next().await?, version)?;
+        load::fill(client, &header, &mut lines).await?;
+        lines.finish().await.map(|()| header.summary)
+    };
+    Ok(tokio::try_join!(filling, select(&reader, version as i64, to))?.0)
+}
+
 /// Only an earlier release goes back. The consoles of the later one would migrate again at once.
 pub(crate) async fn revert(settings: &Settings, files: &[schema::File]) -> Outcome<Loaded> {
     let (client, known) = (settings.client().await?, files.len());
@@ -99,14 +119,9 @@ pub(crate) async fn revert(settings: &Settings, files: &[schema::File]) -> Outco
     let found = dump::version(&client).await?;
     if found <= known {
         return Err(refused(format!("has version {found}, which this release can use, so there is nothing to revert"))
-            .hint("to roll back, install the earlier release, and run this command with its executable"));
+            .hint("`bko-install cluster rollback` downgrades the database by itself"));
     }
-    let mut version = None;
-    if ask(&client, "SELECT to_json(to_regclass('bko_console._bko_dumps') IS NOT NULL)").await? {
-        version =
-            ask(&client, &format!("SELECT max(version) FROM bko_console._bko_dumps WHERE version <= {known}")).await?;
-    }
-    let version = version.ok_or_else(|| {
+    let version = latest(&client, known).await?.ok_or_else(|| {
         refused(format!("has no dump of version {known} or earlier")).hint("restore a backup from before the upgrade")
     })?;
     let (to, from) = duplex(PART);

@@ -15,6 +15,7 @@
 //! | `audit` | what they did |
 //! | `receipts` | the results of the dashboard's forms |
 //! | `database`, `dump`, `load`, `admitted`, `kept` | the database as a whole, and the dump that is kept before a migration |
+//! | `rehearsal`, `downgrade`, `test_person` | an upgrade: trying its migrations, undoing them, and checking the sign-in |
 
 mod account;
 mod address;
@@ -25,6 +26,7 @@ mod cipher;
 mod credentials;
 mod database;
 mod devices;
+mod downgrade;
 mod dump;
 mod grants;
 mod import;
@@ -34,9 +36,11 @@ mod list;
 mod load;
 mod people;
 mod receipts;
+mod rehearsal;
 mod schema;
 mod sessions;
 mod teams;
+mod test_person;
 mod tokens;
 mod transaction;
 mod two_factor;
@@ -52,9 +56,12 @@ pub use credentials::{Hash, Via};
 pub use database::Database;
 use deadpool_postgres::Pool;
 pub use devices::Device;
+pub use downgrade::Downgraded;
 pub use dump::Summary;
 pub use load::Loaded;
+pub use rehearsal::Rehearsed;
 pub use sessions::{Identity, Login, Origin, Session};
+pub use test_person::TestPerson;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 pub use two_factor::{SecondFactor, TotpKey};
 
@@ -73,7 +80,8 @@ const OF_STRANGERS: usize = address::CONNECTIONS / 2;
 
 const LOCK_WORKSPACE: &str = "SELECT FROM workspace FOR UPDATE";
 
-const SWEEP: [&str; 6] = [
+const SWEEP: [&str; 7] = [
+    test_person::SWEEP,
     "DELETE FROM sessions WHERE expires_at < now()",
     "DELETE FROM device_codes WHERE expires_at < now()",
     "DELETE FROM edge_codes WHERE expires_at < now()",

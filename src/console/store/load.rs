@@ -20,6 +20,9 @@ const LONGEST_LINE: u64 = 16 << 20;
 /// The first line is parsed as JSON, which may take a hundred times its length.
 const LONGEST_HEADER: usize = 1 << 20;
 
+/// The name of the schema with the previous tables, until the transaction drops it.
+pub(crate) const REPLACED: &str = "bko_console_replaced";
+
 /// Empties the schema of all but its ledger, whatever a later release has made in it.
 const EMPTY: &str = "
   ALTER SCHEMA bko_console RENAME TO bko_console_replaced; CREATE SCHEMA bko_console;
@@ -32,15 +35,15 @@ const FOREIGN_KEYS: &str = "
     coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname), ';'), ''),
     coalesce(string_agg(format('ALTER TABLE %s ADD CONSTRAINT %I %s', conrelid::regclass, conname,
       pg_get_constraintdef(oid)), ';'), ''))
-  FROM pg_constraint WHERE connamespace = 'bko_console'::regnamespace AND contype = 'f'";
+  FROM pg_constraint WHERE connamespace = to_regnamespace(current_schema()::text) AND contype = 'f'";
 
 const PRESENT: &str = "SELECT json_build_array((SELECT count(*) FROM people), (SELECT id FROM workspace))";
 
 /// A dump cannot tell which sessions have been closed since. Codes would become sessions.
-const SIGN_OUT: &str = "DELETE FROM sessions; DELETE FROM device_codes; DELETE FROM edge_codes";
+pub(crate) const SIGN_OUT: &str = "DELETE FROM sessions; DELETE FROM device_codes; DELETE FROM edge_codes";
 
 /// For a dump of the database that it replaces. A revocation deletes its token, so one that is gone was revoked.
-const KEEP_REVOCATIONS: &str = "
+pub(crate) const KEEP_REVOCATIONS: &str = "
   DELETE FROM tokens WHERE hash NOT IN (SELECT hash FROM bko_console_replaced.tokens);
   UPDATE people SET disabled = true WHERE id IN (SELECT id FROM bko_console_replaced.people WHERE disabled)";
 
@@ -93,7 +96,7 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         Ok(Some(self.next().await?).filter(|line| line != END))
     }
 
-    async fn finish(mut self) -> Outcome<()> {
+    pub(crate) async fn finish(mut self) -> Outcome<()> {
         let wanted = format!("{}\n", hex::encode(self.hash.clone().finalize()));
         let is_whole =
             self.next().await? == wanted.as_bytes() && self.from.fill_buf().await.map_err(damaged)?.is_empty();
@@ -152,7 +155,7 @@ pub(crate) async fn read(
     Ok(Loaded::Replaced { summary: header.summary, foreign })
 }
 
-async fn make_tables(client: &Client, files: &[schema::File]) -> Outcome<()> {
+pub(crate) async fn make_tables(client: &Client, files: &[schema::File]) -> Outcome<()> {
     let (found, wanted) = (dump::version(client).await?, files.len());
     if found < wanted {
         let why = format!("the dump has version {wanted}, but the database has version {found}");
@@ -166,13 +169,17 @@ async fn make_tables(client: &Client, files: &[schema::File]) -> Outcome<()> {
 }
 
 /// Returns the tables that it has passed over. Only names that the database itself gives become part of a statement.
-async fn fill(client: &Client, header: &Header, lines: &mut Lines<impl AsyncRead + Unpin>) -> Outcome<Vec<String>> {
+pub(crate) async fn fill(
+    client: &Client,
+    header: &Header,
+    lines: &mut Lines<impl AsyncRead + Unpin>,
+) -> Outcome<Vec<String>> {
     let (tables, mut foreign) = (dump::tables(client).await?, Vec::new());
     if let Some((table, _)) = tables.iter().find(|(table, columns)| header.tables.get(*table) != Some(columns)) {
         return Err(damaged(format!("the dump's table {table} does not have the expected columns")));
     }
-    let [loosen, tighten]: [String; 2] = ask(client, FOREIGN_KEYS).await?;
-    run(client, &format!("{loosen}; TRUNCATE {}", dump::names(&tables))).await?;
+    let add_foreign_keys = drop_foreign_keys(client).await?;
+    run(client, &format!("TRUNCATE {}", dump::names(&tables))).await?;
     for table in header.tables.keys() {
         let Some(columns) = tables.get(table) else {
             while lines.row().await?.is_some() {}
@@ -194,8 +201,21 @@ async fn fill(client: &Client, header: &Header, lines: &mut Lines<impl AsyncRead
           WHERE relnamespace = 'bko_console'::regnamespace AND relkind = 'S' AND quote_ident(relname) = $1";
         client.query_typed(set, &[(name, Type::TEXT), (value, Type::INT8)]).await.map_err(failure)?;
     }
-    run(client, &tighten).await?;
+    run(client, &add_foreign_keys).await?;
     Ok(foreign)
+}
+
+/// Drops the foreign keys of the current schema, and returns the statements that add them again.
+pub(crate) async fn drop_foreign_keys(client: &Client) -> Outcome<String> {
+    let [drop, add]: [String; 2] = ask(client, FOREIGN_KEYS).await?;
+    run(client, &drop).await?;
+    Ok(add)
+}
+
+/// Gives each sequence of the current schema the value that it has in the schema `from`.
+pub(crate) async fn copy_sequences(client: &Client, from: &str) -> Outcome<()> {
+    let set = "SELECT setval(to_regclass(quote_ident(sequencename)), last_value) FROM pg_sequences";
+    run(client, &format!("{set} WHERE schemaname = '{from}'")).await
 }
 
 #[cfg(test)]

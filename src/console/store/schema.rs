@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use bko_api_core::problem::Problem;
 use bko_sql::{Engine, Options, Report};
 use bko_sql_core::{Dialect, Migration, Script, State};
+use include_dir::{Dir, include_dir};
 
 use crate::{Outcome, credentials, unavailable};
 
@@ -15,22 +17,26 @@ pub(crate) const NAME: &str = "bko_console";
 /// A migration's name and text.
 pub(crate) type File = (&'static str, &'static str);
 
-/// The version is their number. Each is one transaction, and only adds: the release before still serves while it runs.
-pub(crate) const FILES: [File; 5] = [
-    ("people", include_str!("migrations/0001_people.sql")),
-    ("two_factor", include_str!("migrations/0002_two_factor.sql")),
-    ("lifetimes", include_str!("migrations/0003_lifetimes.sql")),
-    ("origins", include_str!("migrations/0004_origins.sql")),
-    ("receipts", include_str!("migrations/0005_receipts.sql")),
-];
+static FOLDER: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/migrations");
+
+/// The files `NNNN_name.sql` in their order. The version is their count. `adding-migrations.txt` has their rules.
+pub(crate) static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
+    let numbered = |file: &'static include_dir::File<'static>| {
+        let (number, name) = file.path().to_str()?.strip_suffix(".sql")?.split_once('_')?;
+        Some((number, (name, file.contents_utf8()?)))
+    };
+    BTreeMap::from_iter(FOLDER.files().filter_map(numbered)).into_values().collect()
+});
 
 /// The first version that stores the keys of authenticator apps.
 pub(crate) const FIRST_WITH_TOTP_KEYS: usize = 2;
+/// The last version whose console cannot decrypt those keys.
+pub(crate) const LAST_WITH_PLAIN_TOTP_KEYS: usize = 2;
 
 /// How long the lock of a console that was killed holds the others back.
 const LOCK: Duration = Duration::from_secs(10);
 
-fn migrations(files: &[File]) -> Vec<Migration> {
+pub(crate) fn migrations(files: &[File]) -> Vec<Migration> {
     let one =
         |(order, (name, sql))| Migration::new(order, name, Script::parse(Dialect::Postgres, sql), &BTreeMap::new());
     (1..).zip(files.iter().copied()).map(one).collect()
@@ -52,8 +58,8 @@ fn obstacle(wanted: &[Migration], report: &Report) -> Option<Problem> {
             "has version {found}, which a later release wrote; this release supports only up to version {known}"
         );
         return Some(unavailable(error).hint(
-            "install that release again, or restore the dump from before the upgrade with `bko-install cluster \
-                 database revert`",
+            "a rollback downgrades the database when the later console has stopped; otherwise install that release \
+             again, or restore the dump from before the upgrade with `bko-install cluster database revert`",
         ));
     }
     let (Migration { order, name, .. }, why) =

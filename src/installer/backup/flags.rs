@@ -18,6 +18,11 @@ pub struct InstallationArgs {
 }
 
 impl InstallationArgs {
+    /// The arguments of `--namespace` alone.
+    pub fn in_namespace(namespace: Option<String>) -> Self {
+        Self { namespace, profile: None }
+    }
+
     pub(crate) fn bundle(&self) -> BundleArgs {
         BundleArgs { profile: self.profile.as_ref().map(|path| path.display().to_string()), ..BundleArgs::default() }
     }

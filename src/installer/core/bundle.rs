@@ -165,7 +165,8 @@ impl Bundle {
     /// # Errors
     /// Everything that is wrong with it.
     pub fn parse(files: impl IntoIterator<Item = (String, String)>, formats: &[Format]) -> Result<Self, Faults> {
-        let mut reader = Reader { formats: formats.to_vec(), ..Reader::default() };
+        let formats = [formats, crate::upgrade::FORMATS.as_slice()].concat();
+        let mut reader = Reader { formats, ..Reader::default() };
         let mut files: Vec<_> = files.into_iter().collect();
         // Global values and the list of images come first, then the components, by folder name.
         files.sort_by(|(a, _), (b, _)| (a.matches('/').count(), a).cmp(&(b.matches('/').count(), b)));

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`plan`] | (desired, live, record) → plan |
 //! | [`first_use`] | workloads that a controller starts |
+//! | [`drift`] | the report of changed and deleted objects |
 //! | [`bundle`] | components, profiles and their declared values |
 //! | [`profile`] | profile and overrides → values |
 //! | [`certificate`] | declarations, renewal, issuing |
@@ -18,11 +19,13 @@
 //! | [`preflight`] | what must hold before the first write |
 //! | [`mod@derive`] | defaults that are read from the cluster |
 //! | [`family`] | the contract with families |
+//! | [`upgrade`] | the journal and the results of `cluster upgrade` |
 
 pub mod bundle;
 pub mod certificate;
 pub mod derive;
 pub mod distribution;
+pub mod drift;
 pub mod entry_point;
 pub mod family;
 pub mod first_use;
@@ -30,3 +33,4 @@ pub mod manifest;
 pub mod plan;
 pub mod preflight;
 pub mod profile;
+pub mod upgrade;

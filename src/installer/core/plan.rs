@@ -9,7 +9,9 @@ mod check;
 mod definition;
 mod diff_excerpt;
 mod difference;
+mod downtime;
 mod entry;
+mod fallback;
 mod fields;
 mod observation;
 mod order;
@@ -36,12 +38,14 @@ pub use changes::{Action, Body, Change, Counts, Level, Plan};
 pub use check::{BrokenInvariant, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, holds_data, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
+pub use downtime::{containers_to_pull, stops_first};
 pub use entry::InventoryEntry;
+pub use fallback::{MAY_HOLD_DATA, NoFallback, fallback, kept_by_return, undone_creator};
 pub use observation::{ApplyOptions, Observation, Observations};
 pub use order::{STORED_PROFILE_MAP, Wave};
 pub use ownership::{
     Consent, Contested, FieldConflict, FieldPolicy, HelmRelease, Policy, Resolution, drop_placeholders, helm_release,
-    is_applied, is_ours, predecessors, resolve, taken_over, tracker, without, without_predecessors,
+    is_applied, is_left_as_is, is_ours, predecessors, resolve, taken_over, tracker, without, without_predecessors,
 };
 pub use prune::{Deletion, Orphan, PruneGuard, Pruned};
 pub use record::{FORMAT, HISTORY, Origin, PREVIOUS_RELEASE, Progress, Record, Revision, Run, Settings};

@@ -27,6 +27,7 @@ mod refusal;
 mod request;
 mod retry;
 pub mod stored_profile;
+mod undo;
 pub mod wait;
 
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub use ask::ProxyError;
 pub use error::RequestError;
 pub(crate) use event::PRUNED;
 pub use event::{Event, Phase, PlannedComponent, PlannedKept, PlannedLevel, PlannedStep, Reporter, Verb};
+pub use undo::{Undo, UndoHook};
 
 const LAST_WORDS: Duration = Duration::from_secs(10);
 
@@ -57,6 +59,7 @@ pub struct Cluster {
     report: Reporter,
     families: Arc<[Family]>,
     preflights: Arc<[Preflight]>,
+    undo_hooks: Arc<[UndoHook]>,
     webhooks: Arc<admission::FailedWebhooks>,
 }
 
@@ -91,6 +94,7 @@ impl Cluster {
             report,
             families: Arc::default(),
             preflights: Arc::default(),
+            undo_hooks: Arc::default(),
             webhooks: Arc::default(),
         }
     }
@@ -110,6 +114,17 @@ impl Cluster {
     /// The checks of [`Self::with_preflights`].
     pub(crate) fn preflights(&self) -> &[Preflight] {
         &self.preflights
+    }
+
+    /// Adds the hooks by which families undo their own state.
+    #[must_use]
+    pub(crate) fn with_undo_hooks(self, hooks: Vec<UndoHook>) -> Self {
+        Self { undo_hooks: hooks.into(), ..self }
+    }
+
+    /// The hooks that a rollback and a return call.
+    pub(crate) fn undo_hooks(&self) -> &[UndoHook] {
+        &self.undo_hooks
     }
 
     /// The same cluster, for a run whose lock lives this long without renewal: whole seconds, a minute at most.
@@ -148,6 +163,18 @@ impl Cluster {
     #[must_use]
     pub fn until(&self, deadline: Instant) -> Self {
         Self { limits: Limits { deadline, ..self.limits }, ..self.clone() }
+    }
+
+    /// A handle whose deadline is `time` from now, even if this one's has passed.
+    #[must_use]
+    pub(crate) fn for_another(&self, time: Duration) -> Self {
+        self.until(request::now() + time)
+    }
+
+    /// A handle that may use half of the time that is left.
+    #[must_use]
+    pub(crate) fn for_half_the_time(&self) -> Self {
+        self.for_another(self.limits.deadline.saturating_duration_since(request::now()) / 2)
     }
 
     /// The same cluster, for writes that must happen even after the deadline or an interruption.

@@ -33,7 +33,7 @@ pub(crate) use layer::{header, padding};
 pub use libraries::LibraryError;
 pub use push::{PushError, push, reference_in};
 pub(crate) use reference::normalize_reference;
-pub use release::ReleaseError;
+pub use release::{ReleaseError, unpack_release};
 pub use transplant::transplant;
 
 /// User and group that the image runs as.

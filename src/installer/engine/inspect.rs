@@ -8,6 +8,7 @@ mod attention;
 mod certificates;
 mod components;
 mod drift;
+mod drift_report;
 mod findings;
 mod surroundings;
 mod view;
@@ -30,6 +31,7 @@ use crate::cluster::exported::{self, Exported};
 use crate::cluster::observe::Policies;
 use crate::cluster::record;
 use crate::cluster::stored_profile::{self, StoredProfile};
+pub use drift_report::drift_report;
 pub use view::Inspection;
 use view::{Revision, Unchecked};
 
@@ -120,14 +122,24 @@ async fn installed(cluster: &Cluster, request: Request<'_>) -> Result<Installed,
         None => Vec::new(),
     };
     // An export records no objects, and a run with `--only` or `--skip` only those of its components.
-    let is_built_in = request.platform.bundle()?.has_profiles(&record.run.settings.profile);
-    let stored = if is_built_in { None } else { stored_profile::load(cluster, namespace).await.map_err(unread)? };
-    let rendered = render(request.platform, &record, stored.as_ref());
+    let rendered = rendering(cluster, request.platform, namespace, &record).await?;
     let recorded = BTreeSet::from_iter(objects.iter().map(|object| object.component.clone()));
     let all = rendered.iter().flat_map(|rendered| &rendered.objects);
     objects.extend(all.filter(|object| !recorded.contains(&object.component)).cloned());
     objects.iter_mut().for_each(|object| plan::drop_placeholders(&mut object.body));
     Ok(Installed { record, is_exported, rendered, objects })
+}
+
+/// Renders the record's profile and values, with the cluster's copy of a profile that is a file.
+async fn rendering(
+    cluster: &Cluster,
+    platform: &'static Platform,
+    namespace: &str,
+    record: &Record,
+) -> Result<Option<Rendered>, Failure> {
+    let is_built_in = platform.bundle()?.has_profiles(&record.run.settings.profile);
+    let stored = if is_built_in { None } else { stored_profile::load(cluster, namespace).await.map_err(unread)? };
+    Ok(render(platform, record, stored.as_ref()))
 }
 
 /// Leaves out the cause of a malformed record, which may quote a value.

@@ -2,7 +2,8 @@
 //! runlevel { apply → wait } → prune → record the outcome.
 //!
 //! In: a rendered bundle and options. Out: the executed plan and a record. IO: the API server. A
-//! run that is cut off anywhere is completed by the next one.
+//! run that is cut off anywhere is completed by the next one. One that fails between its first change and its prune
+//! returns to the last good revision.
 //!
 //! The plan sends every changed object to the API server as a dry run. An object whose namespace is still to be
 //! created is tried in `default`. An empty plan takes no lock and writes nothing.
@@ -31,27 +32,32 @@ pub mod permissions;
 pub(crate) mod phases;
 mod preflight;
 mod prune;
+mod revert;
 mod rollback;
 mod run;
 pub mod secrets;
 mod status;
+mod target;
 mod uninstall;
+mod upgrade;
 mod work;
 
-use bko_core::plan::{Desired, Origin, Plan, Record, plan};
+use bko_core::plan::{Desired, Plan, Progress, Record, plan, undone_creator};
 
 use crate::cluster::lock::{self, LockError};
 use crate::cluster::observe::{self, DryRunCache};
 use crate::cluster::{Cluster, Event, exported, record};
 pub(crate) use adopt::release_charts;
 pub use adopt::{AdoptError, Release, unadopt};
-pub use error::InstallError;
+pub use error::{Aftermath, HalfApplied, InstallError};
 pub use failpoint::{Failpoint, ParseStopPoint};
 pub use installation::{Installation, Options, Scope};
 pub(crate) use preflight::unexplained;
 pub use preflight::{PreflightRefusal, Reviewed, review};
+pub(crate) use revert::{RETURN_TIMEOUT, return_to};
 pub(crate) use rollback::prepare_rollback;
 pub use rollback::rollback;
+pub use run::FinalCheck;
 pub(crate) use status::pending;
 pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
 pub(crate) use uninstall::prepare_uninstall;
@@ -66,6 +72,8 @@ pub struct PreparedRun {
     pub desired: Desired,
     /// The record of the last run.
     pub installed: Option<Record>,
+    /// Whether the run begins from a state that no revision describes, so that a failure cannot be undone.
+    pub is_irreversible: bool,
 }
 
 /// Decides what a run would do. Writes nothing.
@@ -97,6 +105,7 @@ async fn prepare_again(
     let mut prepared = decide(cluster, wanted, desired, installed, dry_runs).await?;
     if takes_over {
         prepared.plan.record = Some("an export is taken over".into());
+        prepared.is_irreversible = true;
     }
     Ok(prepared)
 }
@@ -118,15 +127,34 @@ async fn decide(
     if options.adopt {
         adopt::extend(cluster, &mut plan, &observed, &rendered.operator_namespace).await?;
     }
-    Ok(PreparedRun { plan, desired, installed })
+    if let Some(record) = installed.as_ref().filter(|_| !options.confirm_prune) {
+        explain_leftovers(cluster, &plan, record);
+    }
+    let was_uninstalling = installed.as_ref().is_some_and(|record| record.run.state == Progress::Uninstalling);
+    let adopts = !plan.releases.is_empty() || plan.changes().any(|it| !it.apply_options.predecessors.is_empty());
+    let is_irreversible = (options.adopt && adopts) || options.is_restore || was_uninstalling;
+    Ok(PreparedRun { plan, desired, installed, is_irreversible })
+}
+
+/// Says why a run needs consent to delete what a return has kept, since its own flags do not show that.
+fn explain_leftovers(cluster: &Cluster, plan: &Plan, record: &Record) {
+    for id in plan.deletions.iter().filter(|deletion| !deletion.guards.is_empty()).map(|deletion| &deletion.id) {
+        let Some(revision) = undone_creator(record, id) else { continue };
+        let message = format!(
+            "{id} is left from revision {revision}, which was undone without deleting data; repeat that revision's \
+             change to keep it, or pass --confirm-prune to delete it"
+        );
+        cluster.report(Event::Warning { message });
+    }
 }
 
 /// Installs or upgrades, and returns the plan that was carried out. An empty
-/// plan takes no lock and writes nothing; it still waits until all is ready.
+/// plan takes no lock and writes nothing; it still waits until all is ready. `check` is awaited only in a run that
+/// has a revision to return to.
 ///
 /// # Errors
 /// See [`InstallError`].
-pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, InstallError> {
+pub async fn init(cluster: &Cluster, wanted: &Installation, check: FinalCheck<'_>) -> Result<Plan, InstallError> {
     let prepared = prepare(cluster, wanted).await.map(|prepared| (prepared.plan, prepared.installed));
     let is_new = prepared.as_ref().is_ok_and(|(_, installed)| image::is_new(&wanted.settings, installed.as_ref()));
     let installed = prepared.as_ref().ok().and_then(|(_, installed)| installed.as_ref());
@@ -136,14 +164,18 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
         image::supply(cluster, wanted, false, &needed).await?;
         cluster.report(Event::planned(&plan));
         cluster.report(Event::UpToDate);
-        run::levels(cluster, &plan, wanted, &mut run::Journal::none(&wanted.options)).await?;
+        let job = run::Job::of(wanted, run::Course::Init);
+        run::levels(cluster, &plan, &job, &mut run::Journal::none(&wanted.options)).await?;
         return Ok(plan);
     }
     run::check_guards(&plan, &wanted.options)?;
     image::supply(cluster, wanted, is_new, &needed).await?;
     let made = run::make_namespace(cluster, &plan, &wanted.rendered.operator_namespace).await?;
-    if (is_new || image::changes_login(&plan)) && !wanted.options.skip_checks {
-        image::trial::run(cluster, wanted).await?;
+    if !wanted.options.skip_checks {
+        if is_new || image::changes_login(&plan) {
+            image::trial::run(cluster, wanted).await?;
+        }
+        Box::pin(image::replacements::pull(cluster, &plan, &wanted.settings.image)).await?;
     }
     let dry_runs = DryRunCache::of(&plan);
     drop(plan);
@@ -151,7 +183,7 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
         // Plan again under the lock, and carry out that plan.
         let mut prepared = prepare_again(cluster, wanted, &dry_runs).await?;
         prepared.plan.made = usize::from(made);
-        let plan = run::carry_out(cluster, wanted, prepared, Origin::Init).await?;
+        let plan = Box::pin(upgrade::carry_out(cluster, wanted, prepared, check)).await?;
         image::unpin_others(cluster, wanted, &needed).await;
         Ok(plan)
     })

@@ -8,6 +8,7 @@
 //! | `sysctls` | the kernel's settings |
 //! | `memory` | the profile and the reservation that suit the server's memory |
 //! | `programs` | runs `systemctl` and `k3s` |
+//! | `upgrade_timer` | the units that run `cluster upgrade --unattended` |
 //! | `plan` | what `cluster prepare` changes |
 //! | `apply` | prints and makes those changes |
 //! | `check` | the findings |
@@ -27,3 +28,4 @@ pub(crate) mod programs;
 pub mod server;
 mod service;
 pub(crate) mod sysctls;
+mod upgrade_timer;

@@ -6,9 +6,9 @@ use serde::Serialize;
 
 /// Steps that run at once end in any order. Others follow these, and the removal is the last.
 #[rustfmt::skip]
-const ORDER: [&str; 19] = [
-    "installation", "leftovers", "scratch", "farm", "sandbox", "delivery", "console", "project", "deploy", "dns",
-    "certificate", "https", "database", "row", "policies", "backup", "restore", "rehearsal", "volume",
+const ORDER: [&str; 20] = [
+    "installation", "leftovers", "scratch", "farm", "sandbox", "delivery", "console", "sign-in", "project", "deploy",
+    "dns", "certificate", "https", "database", "row", "policies", "backup", "restore", "rehearsal", "volume",
 ];
 const LONGEST_MESSAGE: usize = 3000;
 

@@ -33,7 +33,7 @@ pub(super) async fn app(app: &App<'_>) {
     }
     let host = &bko_apps_core::project::host(&app.scratch.app(), &app.config);
     let dns = async {
-        let addresses = persist(patience(app), async || resolve(trial, host).await).await?;
+        let addresses = persist(patience(app), async || resolve(&trial.args.dns_server, host).await).await?;
         Ok(format!("{host} resolves to {}", listed(&addresses)))
     };
     let has_edge = app.config.routing.mode == RoutingMode::Edge;
@@ -122,11 +122,11 @@ fn listed(addresses: &[IpAddr]) -> String {
     Vec::from_iter(addresses.iter().map(ToString::to_string)).join(", ")
 }
 
-async fn resolve(trial: &Trial<'_>, host: &str) -> Outcome<Vec<IpAddr>> {
+async fn resolve(dns_servers: &[SocketAddr], host: &str) -> Outcome<Vec<IpAddr>> {
     if let Some(own) = http_client::localhost_address(host).await {
         return Ok(vec![own]);
     }
-    let found = match trial.args.dns_server.as_slice() {
+    let found = match dns_servers {
         // As a browser does, so a VPN and /etc/hosts count.
         [] => tokio::net::lookup_host((host, 0)).await.into_iter().flatten().map(|it| it.ip()).collect(),
         servers => Resolver::new(servers)?.resolve(host).await?.addresses,
@@ -144,18 +144,32 @@ async fn authority(trial: &Trial<'_>) -> Outcome<Vec<u8>> {
     if !trial.has("apps") || trial.config().await?.edge.issuer != Issuer::Platform {
         return Ok(Vec::new());
     }
-    let secret = Api::<Secret>::namespaced(trial.client.clone(), NAMESPACE).get_opt(AUTHORITY_SECRET).await?;
+    platform_authority(&trial.client).await
+}
+
+/// The certificate of the platform's own authority in PEM, or nothing if it has none.
+pub(super) async fn platform_authority(cluster: &kube::Client) -> Outcome<Vec<u8>> {
+    let secret = Api::<Secret>::namespaced(cluster.clone(), NAMESPACE).get_opt(AUTHORITY_SECRET).await?;
     Ok(secret.and_then(|secret| secret.data?.remove("tls.crt")).map(|pem| pem.0).unwrap_or_default())
+}
+
+/// An HTTP client for the host of `url`, and the addresses of that host.
+pub(super) async fn client_for(
+    url: &Url,
+    dns_servers: &[SocketAddr],
+    authority: &[u8],
+) -> Outcome<(reqwest::Client, Vec<IpAddr>)> {
+    let host = url.host_str().unwrap_or_default();
+    let addresses = resolve(dns_servers, host).await?;
+    // With the port 0, the URL chooses it.
+    let sockets = Vec::from_iter(addresses.iter().map(|address| SocketAddr::new(*address, 0)));
+    let client = http_client::builder(tls::config(authority)?, Proxy::FromEnvironment);
+    Ok((client.resolve_to_addrs(host, &sockets).timeout(REQUEST).build()?, addresses))
 }
 
 async fn ask(trial: &Trial<'_>, url: &str) -> Outcome<(StatusCode, String)> {
     let url = Url::parse(url)?;
-    let host = url.host_str().unwrap_or_default();
-    let addresses = resolve(trial, host).await?;
-    // With the port 0, the URL chooses it.
-    let sockets = Vec::from_iter(addresses.iter().map(|address| SocketAddr::new(*address, 0)));
-    let client = http_client::builder(tls::config(&authority(trial).await?)?, Proxy::FromEnvironment);
-    let client = client.resolve_to_addrs(host, &sockets).timeout(REQUEST).build()?;
+    let (client, addresses) = client_for(&url, &trial.args.dns_server, &authority(trial).await?).await?;
     let unanswered = |error: reqwest::Error| {
         let (why, port) = (http_client::causes(&error).last().map(ToString::to_string), url.port_or_known_default());
         let hint = match http_client::of_tls(&error) {

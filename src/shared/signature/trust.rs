@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bko_registry::Digest;
 use sigstore_crypto::{KeyAlgorithm, SigningScheme, VerificationKey};
 use sigstore_trust_root::TrustedRoot;
-use sigstore_types::{Bundle, DerPublicKey, Sha256Hash};
+use sigstore_types::{Bundle, DerPublicKey, Sha256Hash, SignatureBytes};
 use sigstore_verify::{CertificateError, Error, TimestampError, TransparencyLogError, VerificationPolicy, Verifier};
 
 use crate::format::{Signature, prefixed};
@@ -71,6 +71,11 @@ impl Trust {
         self.keys.is_empty() && self.identities.is_empty()
     }
 
+    /// Whether a trusted key has signed `blob`. `signature` is in base64, as `cosign sign-blob` prints it.
+    pub fn verifies_blob(&self, blob: &[u8], signature: &str) -> bool {
+        SignatureBytes::from_base64(signature).is_ok_and(|value| self.keys.iter().any(|key| key.verifies(blob, &value)))
+    }
+
     pub(crate) fn only(key: &PublicKey) -> Self {
         Self { keys: vec![key.clone()], identities: Vec::new() }
     }
@@ -85,7 +90,7 @@ impl Trust {
 
     /// What a signature claims about its signer is not signed. It only chooses the words of a refusal.
     fn signer(&self, signature: &Signature, digest: &Digest) -> Result<Signer, Refusal> {
-        if let Some(key) = self.keys.iter().find(|key| key.verifies(signature)) {
+        if let Some(key) = self.keys.iter().find(|key| key.verifies(&signature.message, &signature.value)) {
             return Ok(key.signer());
         }
         match &signature.claimed {
@@ -148,8 +153,8 @@ impl PublicKey {
         Some(Self { keys, fingerprint: sigstore_crypto::sha256(der.as_bytes()) })
     }
 
-    fn verifies(&self, signature: &Signature) -> bool {
-        self.keys.iter().any(|key| key.verify(&signature.message, &signature.value).is_ok())
+    fn verifies(&self, message: &[u8], signature: &SignatureBytes) -> bool {
+        self.keys.iter().any(|key| key.verify(message, signature).is_ok())
     }
 
     pub(crate) fn signer(&self) -> Signer {

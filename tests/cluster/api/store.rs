@@ -4,6 +4,7 @@ mod credentials;
 mod dumps;
 mod people;
 mod server;
+mod upgrades;
 
 use std::path::PathBuf;
 
@@ -21,7 +22,10 @@ use bko_testkit::api::console::KEY;
 const PASSWORD: &str = "canary-store-4Kq";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    [server::tests(), people::tests(), credentials::tests(), dumps::tests()].into_iter().flatten().collect()
+    [server::tests(), people::tests(), credentials::tests(), dumps::tests(), upgrades::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 struct Database {

@@ -1,5 +1,7 @@
 //! Notifications from real controllers with the rendered rights, to two webhooks and the SMTP server of aiosmtpd.
 
+pub(crate) mod upgrades;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;

@@ -9,7 +9,7 @@ sections:
       NoSource: Nothing is deployed yet.
       Queued, Building: A build waits for its turn, or runs.
       Releasing: The release command runs.
-      Rehearsing: The release is being tried on copies of its databases.
+      Rehearsing: The release is being tried on copies of its data.
       Deploying: Instances are being replaced.
       Returning: A rollout has failed, and the live release is being rolled out again.
       Running: The live release runs.
@@ -108,7 +108,8 @@ sections:
       TableRenamed, ColumnRenamed, ViewDropped: Held, because the live release may use the old name, and no `rehearsal.command` tests it.
       TableDropped, ColumnDropped: Held, because data was dropped without `rehearsal.allowDrops`.
       LiveReleaseFails: Held, because the live release fails on the migrated copy, as it would during the rollout.
-      NewReleaseFails: The new release fails on the migrated copy.
+      NewReleaseFails: The new release fails on the copy. An update is held for this reason, and for all below but `Cancelled`.
+      FilesLost: Held, because the new images of an update deleted or emptied most of a volume's files.
       ReleaseCommandFailed: The release command has failed on the copy.
       ReleaseCommandHangs: The release command ran longer than `rehearsal.timeout`.
       GaveWay: An app needed the quota, or a pod of the rehearsal was evicted or deleted.
@@ -116,7 +117,7 @@ sections:
       NoRoom: A pod found no node for 20 minutes (one without `apps.builds.giveWay`), or no quota for 30 seconds.
       DeadlineExceeded: The backup or the restore took more than two hours.
       NoDatabase, NoPlace: No database is attached to the app, or the installation has no backup location.
-      NoCopy, ServerFailed: The database has no verified dump, the dump did not load, or a temporary server exited.
+      NoCopy, ServerFailed: The data has no verified backup, the backup could not be restored, or a temporary server exited.
       NotIsolated: Its pods could reach something real, because the cluster does not enforce network policies.
       CannotStart, JobLost: A pod of the rehearsal cannot start, or its Job is gone.
       Cancelled: Somebody ran `app cancel`, or a newer release replaced this one.

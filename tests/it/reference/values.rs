@@ -11,8 +11,9 @@ use serde_json::Value;
 use super::{Page, in_code};
 
 /// Headings, each with the beginnings of its values' names. The longest beginning wins.
-const SECTIONS: [(&str, &[&str]); 16] = [
+const SECTIONS: [(&str, &[&str]); 17] = [
     ("Installation", &["image", "images", "imagePullSecrets", "namespaces", "cloud", "spread", "leaderElection"]),
+    ("Upgrades", &["upgrades"]),
     ("Network", &["clusterDomain", "network", "networkPolicy", "proxy"]),
     ("Farm: server and routing API", &["farm", "server", "api", "routeWait", "maxColdStarts"]),
     ("Farm: identity and certificates", &["auth", "oidc", "identity", "certs"]),

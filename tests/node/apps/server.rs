@@ -3,7 +3,7 @@
 pub(crate) mod guide;
 mod notes;
 pub(crate) mod owner;
-mod phases;
+pub(crate) mod phases;
 mod release;
 mod setup;
 

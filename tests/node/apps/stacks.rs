@@ -4,6 +4,7 @@
 
 mod celery;
 mod mosquitto;
+pub(crate) mod rehearsed_update;
 pub(crate) mod short;
 pub(crate) mod stack;
 mod update;

@@ -9,7 +9,7 @@ pub(crate) mod full_volume;
 pub(crate) mod pg_upgrade;
 pub(crate) mod pull_requests;
 pub(crate) mod wiped_disks;
-mod witness;
+pub(crate) mod witness;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -117,8 +117,8 @@ fn names(report: &Value, faults: &[(&str, &[&str])]) -> Result<()> {
 
 async fn passes(world: &World, s3: &S3) -> Result<()> {
     let report = verify(world, 0, "").await?;
-    let want = "installation scratch farm delivery console project deploy dns certificate https database row policies \
-                backup restore rehearsal volume removal";
+    let want = "installation scratch farm delivery console sign-in project deploy dns certificate https database row \
+                policies backup restore rehearsal volume removal";
     ensure!(steps(&report, "ok").join(" ") == want, "{report}");
     nothing_is_left(world, s3).await
 }

@@ -148,6 +148,14 @@ impl Pass<'_> {
                 let images = futures::future::join_all(lookups).await;
                 answers.images.extend(queries.iter().map(ImageQuery::key).zip(images));
             }
+            Question::Tags { ref images, .. } => {
+                let mut lookups = Vec::new();
+                for query in images {
+                    lookups.push(context.environment.digest(query));
+                }
+                let ask = futures::future::try_join_all(lookups);
+                answers.tags = Some(context.projects.tags(self.key, &question, ask).await);
+            }
             Question::Stores { reference, credentials } => {
                 let label = context.environment.label(&reference, &credentials, stores::LABEL).await;
                 answers.stores.insert(reference, label);

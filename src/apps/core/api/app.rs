@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AppStatus, Compatibility, ConfigVar, Connection, DURATION, EdgeSettings, HostCertificate, Process,
-    RehearsalSettings, VolumeRequest, is_default,
+    RehearsalSettings, UpdateSettings, VolumeRequest, is_default,
 };
 
 /// What a project is built from, and how it runs.
@@ -61,6 +61,9 @@ pub struct AppSpec {
     /// When a release is tried on copies of its databases first. A change makes no release.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rehearsal: RehearsalSettings,
+    /// When images are updated to the digests that their tags name then. A change makes no release.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub updates: UpdateSettings,
     /// Further host names of `web`, beside `NAME.DOMAIN`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domains: Vec<String>,

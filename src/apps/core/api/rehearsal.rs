@@ -84,6 +84,9 @@ pub struct RehearsalSpec {
     /// The App's settings at that time.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settings: RehearsalSettings,
+    /// Whether it tries an update of images: all processes start on copies of the volumes and databases.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub update: bool,
 }
 
 /// The state of a rehearsal.

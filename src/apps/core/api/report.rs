@@ -22,6 +22,29 @@ pub struct RehearsalReport {
     /// The processes and the check of both releases, on the migrated copies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckReport>,
+    /// For an update: each volume that was copied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<VolumeReport>,
+}
+
+/// The copy of one volume. Empty files, caches, logs and temporary files are not counted.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct VolumeReport {
+    /// The original volume.
+    pub name: String,
+    /// The backup that was restored.
+    pub backup: String,
+    /// The number of files before the new images started.
+    pub files_before: i64,
+    /// The size of the files before the new images started.
+    pub bytes_before: i64,
+    /// The number of files once the new images were healthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files_after: Option<i64>,
+    /// The size of the files once the new images were healthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_after: Option<i64>,
 }
 
 /// One cause of a verdict.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ConnectionStatus, DomainStatus, Image, InstanceExit, PathStatus, PreviewsStatus, PublicPortStatus, RehearsalPhase,
-    ScheduleStatus, SiteStatus, is_default,
+    ScheduleStatus, SiteStatus, UpdateStatus, is_default,
 };
 
 /// The state of an App.
@@ -90,6 +90,9 @@ pub struct AppStatus {
     /// The answer to the annotation `shpyrd.io/rollback-to`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollback: Option<RollbackAnswer>,
+    /// The last update of its images, by `app update` or by the schedule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub update: Option<UpdateStatus>,
     /// Present from a restore until the app may run again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,

@@ -49,14 +49,14 @@ pub(crate) fn confine(settings: &mut AppSpec, present: Access) {
     // request may set it. A key with `_` is left as it is here, and `sizes` handles those of processes.
     #[rustfmt::skip]
     let AppSpec {
-        domains, tls, allow, edge, access, processes, volumes,
+        domains, tls, allow, edge, access, processes, volumes, updates,
         id: _, source: _, connection: _, image: _, image_pull_secret: _, build: _,
         env: _, config: _, compatibility: _, globals: _, bindings: _,
         rollout: _, rehearsal: _, exposure: _, review: _, maintenance: _, switched_off: _,
     } = settings;
     let EdgeSettings { redirect, cdn, affinity: _, compress: _, hsts: _, hsts_subdomains: _, request_headers: _ } =
         edge;
-    (*domains, *tls, *allow, *redirect, *cdn) = Default::default();
+    (*domains, *tls, *allow, *redirect, *cdn, *updates) = Default::default();
     *access = access.filter(|wanted| present.is_more_open_than(*wanted));
     volumes.values_mut().for_each(|volume| volume.size = sizes::disk(Some(&volume.size)));
     for process in processes.values_mut() {

@@ -41,7 +41,7 @@ pub(super) fn to_record(pass: &Pass<'_>, spec: &ReleaseSpec, is_of_app: bool) ->
 }
 
 /// Whether `spec` has the content of a rollback, and the App still has the settings from before it.
-fn lags_behind_rollback(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
+pub(super) fn lags_behind_rollback(pass: &Pass<'_>, spec: &ReleaseSpec) -> bool {
     let has_record = || pass.releases.last().is_some_and(|last| ReleaseSettings::recorded(last).is_some());
     spec.basis.image == images::rolled_back(pass) && pass.returned.is_none() && !has_record()
 }

@@ -23,7 +23,8 @@ pub(super) fn later_release(pass: &Pass<'_>, name: &str) -> Option<u32> {
 
 /// Adds to the hint of a failed rollout which processes have not returned.
 pub(super) fn explain_failure(pass: &mut Pass<'_>) {
-    let Some(target) = pass.release(pass.status.target_release) else { return };
+    let target = pass.release(pass.status.target_release).filter(|_| !super::updates::returns_by_itself(pass));
+    let Some(target) = target else { return };
     let is_kept = |name: &&str| release_of(pass, target, name).spec.number != target.spec.number;
     let kept = Vec::from_iter(target.spec.processes.keys().map(String::as_str).filter(is_kept)).join(", ");
     let (latest, number) = (pass.status.latest_release, target.spec.number);

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::context::Pass;
 use crate::api::{Process, Reason, Release, ReleaseSpec};
 use crate::image_copy::digest;
-use crate::update_point::UpdatePoint;
 use crate::validate::RELEASE;
 use crate::validate::order::is_stack;
 
-fn written(process: &Process) -> impl Iterator<Item = &str> {
+/// The volumes that a process writes to.
+pub(super) fn written(process: &Process) -> impl Iterator<Item = &str> {
     process.volumes.iter().filter(|mount| !mount.read_only).map(|mount| mount.name.as_str())
 }
 
@@ -19,23 +19,26 @@ pub(super) fn at_risk<'a>(pass: &Pass<'a>, release: &Release) -> Option<BTreeSet
     let live = &pass.release(pass.status.live_release).filter(|_| pass.status.target_release.is_some())?.spec;
     let new = &release.spec;
     let can_back_up = !pass.config.backup.url.is_empty() && !pass.config.drill && pass.preview.is_none();
-    // A rollback is the way out of an outage, and `app update` has taken its backups or was told not to.
-    let is_exempt =
-        new.reason == Reason::Rollback || UpdatePoint::of(pass.app).is_some_and(|it| it.has_made(new, live));
+    // A rollback is the way out of an outage.
+    let is_exempt = new.reason == Reason::Rollback || (release.is_update() && !release.is_backed_up_update());
     if !can_back_up || is_exempt {
         return None;
     }
     let is_kept = |name: &&str| new.processes.values().flat_map(written).any(|other| other == *name);
     let volumes = BTreeSet::from_iter(live.processes.values().flat_map(written).filter(is_kept));
     let has_database = new.bindings.iter().any(|one| one.addon_kind().is_some_and(|kind| kind.is_database()));
-    let has_data = |process: &Process| has_database || written(process).any(|name| volumes.contains(name));
+    // An update also protects the volume of a database that the new image reaches over the network.
+    let is_all_at_risk = has_database || (release.is_update() && !volumes.is_empty());
+    let has_data = |process: &Process| is_all_at_risk || written(process).any(|name| volumes.contains(name));
     let is_due = new.processes.iter().any(|(name, process)| has_data(process) && is_new(live, new, name));
     // A release command that is the first to run gets the points of the databases itself, just before it starts.
-    let is_left_to_command = volumes.is_empty() && new.processes.contains_key(RELEASE) && !is_stack(&new.processes);
+    let is_command_first = new.processes.contains_key(RELEASE) && !is_stack(&new.processes);
+    // An update takes them earlier, while the app is stopped.
+    let is_left_to_command = volumes.is_empty() && is_command_first && !release.is_update();
     (is_due && !is_left_to_command).then_some(volumes)
 }
 
 /// Whether a process gets another image. The same digest under another name, such as a mirror's, is the same image.
-fn is_new(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
+pub(super) fn is_new(live: &ReleaseSpec, new: &ReleaseSpec, name: &str) -> bool {
     digest(&live.image_of(name).reference) != digest(&new.image_of(name).reference)
 }

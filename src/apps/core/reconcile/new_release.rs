@@ -10,6 +10,7 @@ use super::context::{Pass, State};
 use super::environment::{self, Environment};
 use super::{Write, attempts, commits, default_env, desired, kept_images, process_secrets, rehearsals, rollout};
 use crate::api::{Commit, Reason, Release, ReleaseSpec, annotation, label};
+use crate::update_point::UpdatePoint;
 use crate::validate;
 use crate::{project, render};
 
@@ -74,6 +75,9 @@ fn create_as(pass: &mut Pass<'_>, spec: ReleaseSpec, made: Made) -> State {
         metadata.annotations.get_or_insert_default().insert(annotation::IMAGE_NAME.into(), name);
     }
     Commit::write(commit.as_ref(), &mut metadata);
+    if let Some((point, live)) = UpdatePoint::of(pass.app).zip(pass.release(pass.status.live_release)) {
+        point.mark(&spec, &live.spec, &mut metadata);
+    }
     rehearsals::stamp(pass, &spec, &mut metadata);
     let mut release = Release { metadata, spec, status: None };
     if let Some(settings) = settings {

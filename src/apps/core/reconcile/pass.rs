@@ -13,7 +13,7 @@ use super::stopped_writers::Stops;
 use super::{
     Observed, Plan, Question, Settings, Write, attempts, bindings, builds, connection, desired, disk_stop, exits,
     held_release, kept_images, new_volumes, openness, order, process_secrets, rehearsal_request, rehearsals, releases,
-    restored, rollback, rollout, route, scaling, schedules, standby, status, support, volumes, workloads,
+    restored, rollback, rollout, route, scaling, schedules, standby, status, support, updates, volumes, workloads,
 };
 use crate::api::{App, AppPhase, READY, ReadySubject, Release, RolloutFailure, WAITING_FOR_ACCEPTANCE, label};
 use crate::connection::{Notice, Repository};
@@ -126,11 +126,13 @@ fn steps(pass: &mut Pass<'_>) -> Step {
         return disk_stop::hold(pass, &stop);
     }
     new_volumes::provide(pass)?;
+    updates::follow(pass)?;
     let wish = match rollback::answer(pass)? {
         Some(state) => Some(state),
         None => desired::pursue(pass)?,
     };
     held_release::unblock_if_unchanged(pass, wish.as_ref())?;
+    updates::check_tags(pass, wish.as_ref())?;
     let secret = releases::keep_secrets(pass);
     rehearsal_request::answer(pass)?;
     builds::follow(pass)?;
@@ -138,7 +140,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
     super::addon_sleep::decide(pass)?;
     let (mut workloads, limit) = workloads::objects(pass, route.dormancy())?;
     let stops = Stops::find(pass);
-    super::pod_defaults::record_host_names(pass, &stops.writers)?;
+    super::pod_defaults::record_host_names(pass, &stops.all())?;
     stops.apply(&mut workloads);
     let may_decide = are_releases_current && !stops.hold_release(pass);
     let course = rollout::advance(pass, &workloads, may_decide)?;
@@ -171,6 +173,7 @@ fn steps(pass: &mut Pass<'_>) -> Step {
         _ => course,
     };
     let state = held_release::explain(pass, wish.unwrap_or_else(|| attempts::explain(pass, course)));
+    let state = updates::explain(pass, state);
     let phase = state.phase;
     status::finish(pass, state);
     standby::keep(pass, phase)

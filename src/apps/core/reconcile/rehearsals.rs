@@ -2,6 +2,8 @@
 //!
 //! The controller of add-ons carries them out. Whether a release needs one is decided once, when it is made.
 
+mod updates;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::ResourceExt as _;
 
@@ -34,6 +36,11 @@ pub(super) fn is_needed(release: &Release) -> bool {
     is_asked(mark(release)) || mark(release) == ENABLED
 }
 
+/// Whether a release is rehearsed as an update, with all its processes and all its data.
+pub(super) fn is_of_update(release: &Release) -> bool {
+    release.annotations().contains_key(annotation::REHEARSE_UPDATE)
+}
+
 /// The flag of a deploy, if this release has answered it.
 pub(super) fn answered(release: &Release) -> Option<String> {
     mark(release).contains('@').then(|| mark(release).to_owned())
@@ -42,7 +49,14 @@ pub(super) fn answered(release: &Release) -> Option<String> {
 /// Marks a new release as one that is rehearsed, or as one whose deploy has declined that. It also
 /// notes which deploy was the last.
 pub(super) fn stamp(pass: &Pass<'_>, spec: &ReleaseSpec, metadata: &mut ObjectMeta) {
-    if let Some(mark) = decide(pass, spec) {
+    let mut mark = decide(pass, spec);
+    let is_declined = mark.is_some_and(|mark| !is_asked(mark) && mark != ENABLED);
+    if !is_declined && updates::is_rehearsed(pass, spec, metadata, mark.is_some()) {
+        // A controller of an earlier version knows only this mark, and must not roll out a held update either.
+        mark = mark.filter(|mark| is_asked(mark)).or(Some(ASKED));
+        metadata.annotations.get_or_insert_default().insert(annotation::REHEARSE_UPDATE.into(), ASKED.into());
+    }
+    if let Some(mark) = mark {
         let marks = [(annotation::REHEARSE, mark), (annotation::DEPLOYED_AT, pass.annotation(annotation::DEPLOYED_AT))];
         metadata.annotations.get_or_insert_default().extend(marks.map(|(name, value)| (name.into(), value.into())));
     }
@@ -60,7 +74,7 @@ fn decide<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a str> {
     let was_live = |old: &Release| {
         Some(old.spec.number) == pass.status.live_release || old.status.iter().any(|status| status.live_at.is_some())
     };
-    let is_stopped = |old: &Release| is_needed(old) && !was_live(old);
+    let is_stopped = |old: &Release| is_needed(old) && !is_of_update(old) && !was_live(old);
     let is_of_last_deploy = |old: &Release| {
         let deploy = old.annotations().get(annotation::DEPLOYED_AT);
         deploy.is_some_and(|deploy| deploy == pass.annotation(annotation::DEPLOYED_AT))
@@ -135,7 +149,8 @@ pub(super) fn create(
     let highest = earlier.last().map(|last| last.spec.number).max(pass.status.latest_rehearsal).unwrap_or(0);
     let number = pass.plan.writes.iter().filter(is_new).fold(highest + 1, |number, _| number + 1);
     let live = pass.status.live_release.filter(|_| pass.preview.is_none());
-    let spec = RehearsalSpec { app: pass.name.into(), number, release, request, candidate, live, settings };
+    let update = pass.release(release).is_some_and(is_of_update);
+    let spec = RehearsalSpec { app: pass.name.into(), number, release, request, candidate, live, settings, update };
     let metadata = render::labelled(pass.metadata(project::rehearsal(pass.name, number)), label::REHEARSAL, number);
     pass.write(Write::create(&Rehearsal { metadata, spec, status: None }));
     for old in earlier.into_iter().rev().skip(KEPT - 1) {

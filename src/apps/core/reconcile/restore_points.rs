@@ -71,8 +71,9 @@ fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) 
         let (kind, addon) = (DataKind::from(kind), bindings::addon(pass, binding));
         found.push((kind, binding.name.as_str(), point(pass, release, kind, addon)));
     }
+    let is_wanted = is_wanted(pass, release);
     for name in volumes.into_iter().flatten() {
-        found.push((DataKind::Volume, name, volume_points::point(pass, name, &request(release))));
+        found.push((DataKind::Volume, name, volume_points::point(pass, name, &request(release), is_wanted)));
     }
     let (mut points, mut waiting) = (Vec::new(), Vec::new());
     for (kind, name, point) in found {
@@ -98,6 +99,11 @@ fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) 
     )))
 }
 
+/// Whether a release waits for backups. An update does unless it was told not to, whatever the App says.
+fn is_wanted(pass: &Pass<'_>, release: &Release) -> bool {
+    release.is_backed_up_update() || pass.app.spec.rollout.backup != Some(false)
+}
+
 /// The value of the annotation by which a release asks for its backups, and finds them again.
 fn request(release: &Release) -> String {
     format!("release v{} {}", release.spec.number, release.metadata.uid.as_deref().unwrap_or_default())
@@ -121,7 +127,7 @@ fn point(pass: &mut Pass<'_>, release: &Release, kind: DataKind, addon: Option<&
     let dump = source.data.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
     let asked = source.metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
     let is_unanswered = source.unanswered_request().is_some();
-    let is_wanted = pass.app.spec.rollout.backup != Some(false);
+    let is_wanted = is_wanted(pass, release);
     // Also if the log has come since: a migration would wait for the dump's locks, and hold up the app behind it.
     let is_coming = dump.map_or(is_unanswered && asked == Some(&request), |dump| dump.phase == "Running");
     if pass.config.backup.url.is_empty() {
@@ -132,7 +138,7 @@ fn point(pass: &mut Pass<'_>, release: &Release, kind: DataKind, addon: Option<&
         return Ok(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
     }
     match dump {
-        Some(dump) if ["Proved", "Unproved"].contains(&dump.phase.as_str()) => {
+        Some(dump) if dump.phase == "Proved" || (dump.phase == "Unproved" && !release.is_backed_up_update()) => {
             let time = dump.started_at.as_ref().map(|time| MicroTime(time.0));
             Ok(RestorePoint { time, backup: Some(dump.name.clone()), ..RestorePoint::default() })
         }

@@ -26,7 +26,7 @@ use serde_json::Value;
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, State, Step, Stop, label};
 use super::environment::Environment;
-use super::{Write, addon_sleep, held_release, order, prestart, releases, restore_points, status, volumes};
+use super::{Write, addon_sleep, held_release, order, prestart, releases, restore_points, status, updates, volumes};
 use crate::api::{AppPhase, Prestart, READY, ReadySubject, Release, RolloutFailure, label};
 use crate::render;
 use crate::validate::order::is_stack;
@@ -107,6 +107,9 @@ fn prepare(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads
     }
     let unstarted = Some(release).filter(|_| pass.status.started_release != Some(number));
     if let Some(state) = addon_sleep::awaited(pass, unstarted)? {
+        return Ok(state);
+    }
+    if let Some(state) = updates::before_backup(pass, release)? {
         return Ok(state);
     }
     if let Some(obstacle) = unstarted.and_then(|release| restore_points::before_new_images(pass, release))
@@ -265,6 +268,7 @@ fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>, workloads: &
     let (number, limit) = (release.spec.number, order::deadline(pass, workloads, release));
     match health {
         Health::Complete => {
+            updates::admit_clients(pass, release)?;
             (pass.status.live_release, pass.status.rolling_since) = (Some(number), None);
             pass.status.live_at = Some(Time(pass.now));
             Err(Stop::Commit)

@@ -1,5 +1,5 @@
 //! Stops the processes that write to a volume while its backup asks for that, and all that mount a volume whose
-//! data is lost. See [`crate::backup_stop`] and [`crate::data_loss`].
+//! data is lost. An update may stop any process. See [`crate::backup_stop`] and [`crate::data_loss`].
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::context::{Pass, State};
-use super::{lost_volumes, quota};
+use super::{lost_volumes, quota, updates};
 use crate::api::{AppPhase, READY, Volume, label};
 use crate::backup_stop::{self, EXPIRY, STOPPED_FOR_BACKUP};
 use crate::mounts::inherited;
@@ -26,7 +26,9 @@ pub(super) struct Stops<'a> {
     /// The volumes that are being read.
     volumes: Vec<&'a str>,
     /// The process types that write to them.
-    pub(super) writers: BTreeSet<&'a str>,
+    writers: BTreeSet<&'a str>,
+    /// The process types that an update keeps stopped.
+    for_update: BTreeSet<&'a str>,
     /// Whether a stop has ended a moment ago.
     is_recent: bool,
     /// A mounted volume that lacks its data after the loss of its disk.
@@ -35,7 +37,7 @@ pub(super) struct Stops<'a> {
 
 impl<'a> Stops<'a> {
     pub(super) fn find(pass: &Pass<'a>) -> Self {
-        let mut stops = Self::default();
+        let mut stops = Self { for_update: updates::stopped(pass), ..Self::default() };
         let Some(release) = pass.release(pass.status.target_release) else { return stops };
         let is_migrating =
             pass.coming_release().is_some_and(|new| Some(new.spec.number) == pass.status.started_release);
@@ -77,6 +79,11 @@ impl<'a> Stops<'a> {
         stops
     }
 
+    /// Every process type that is stopped.
+    pub(super) fn all(&self) -> BTreeSet<&'a str> {
+        &self.writers | &self.for_update
+    }
+
     /// Whether a new release must wait. Without instances, its rollout would succeed whatever its image does.
     /// One that mounts no lost volume goes on, since it may have a restored copy in its place.
     pub(super) fn hold_release(&self, pass: &Pass<'_>) -> bool {
@@ -88,8 +95,9 @@ impl<'a> Stops<'a> {
 
     /// Takes the instances and the scheduled runs of the writers out of the wanted workloads.
     pub(super) fn apply(&self, workloads: &mut [Value]) {
+        let stopped = self.all();
         for workload in workloads {
-            if Live(workload).label(label::PROCESS).is_none_or(|name| !self.writers.contains(name)) {
+            if Live(workload).label(label::PROCESS).is_none_or(|name| !stopped.contains(name)) {
                 continue;
             }
             if Live(workload).is("Deployment") {

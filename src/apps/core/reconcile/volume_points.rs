@@ -20,7 +20,7 @@ pub(super) fn missing(why: &str) -> RestorePoint {
 }
 
 /// Asks for a backup under the name `request`, and returns its point once it is verified.
-pub(super) fn point(pass: &mut Pass<'_>, name: &str, request: &str) -> Result<RestorePoint, Lack> {
+pub(super) fn point(pass: &mut Pass<'_>, name: &str, request: &str, is_wanted: bool) -> Result<RestorePoint, Lack> {
     let Some(volume) = pass.observed.volumes.iter().find(|volume| volume.metadata.name() == name) else {
         return Ok(missing("the volume was not found"));
     };
@@ -38,7 +38,7 @@ pub(super) fn point(pass: &mut Pass<'_>, name: &str, request: &str) -> Result<Re
             let time = backup.started_at.as_ref().map(|time| MicroTime(time.0));
             Ok(RestorePoint { time, backup: Some(backup.name.clone()), ..RestorePoint::default() })
         }
-        _ if pass.app.spec.rollout.backup == Some(false) => Ok(missing("rollout.backup is false")),
+        _ if !is_wanted => Ok(missing("rollout.backup is false")),
         Some(backup) if backup.phase == "Running" => Err(Lack::BackingUp),
         Some(backup) => {
             let why = backup.message.as_deref().unwrap_or(&backup.phase);

@@ -133,8 +133,9 @@ fn to_servers(config: &Config) -> Option<NetworkPolicyEgressRule> {
     (config.routing.mode == RoutingMode::Edge && !to.is_empty()).then(|| egress_rule(to, &[80, config.edge.https_port]))
 }
 
-/// The pods of a rehearsal reach only each other's scratch servers, which the project's restores may fill. The policies
-/// are there between rehearsals too, so that no such pod is ever without them.
+/// The pods of a rehearsal reach only each other's scratch servers, which the project's restores may fill, and the
+/// rehearsed processes of an update. The policies are there between rehearsals too, so that no such pod is ever without
+/// them.
 ///
 /// Each direction has its own policy. kube-router applies all rules of a policy with both types to a packet in either
 /// direction, so the ingress rule would also let these pods out to each other's closed ports.
@@ -143,8 +144,13 @@ fn rehearsals(name: &str) -> [(String, NetworkPolicySpec); 2] {
     let restores = peer(Some("bko-backup"), &[("shpyrd.io/dump-of", &project::namespace(name))]);
     // All ports are open, so that a pod which cannot reach one knows that its egress is filtered.
     let from_own = NetworkPolicyIngressRule { from: Some(vec![own.clone()]), ports: None };
-    let ingress = ingress_spec(having(label::REHEARSAL), vec![from_own, ingress_rule(vec![restores], 5432)]);
-    let egress = egress_spec(having(label::REHEARSAL), vec![egress_rule(vec![own], &rehearsal::PORTS)]);
+    let [to_postgres, to_mariadb] = [5432, 3306].map(|port| ingress_rule(vec![restores.clone()], port));
+    let ingress = ingress_spec(having(label::REHEARSAL), vec![from_own, to_postgres, to_mariadb]);
+    let processes =
+        NetworkPolicyPeer { pod_selector: Some(having(label::REHEARSED_PROCESS)), ..NetworkPolicyPeer::default() };
+    let to_processes = NetworkPolicyEgressRule { to: Some(vec![processes]), ports: None };
+    let rules = vec![egress_rule(vec![own.clone()], &rehearsal::PORTS), dns_rule(&[own]), to_processes];
+    let egress = egress_spec(having(label::REHEARSAL), rules);
     // In an upgrade the second still has both directions. It may lose one only after the first is written.
     let policy = rehearsal::policy(name);
     [(format!("{policy}.ingress"), ingress), (policy, egress)]
@@ -231,9 +237,12 @@ mod tests {
         let left_out = json!({"key": label::REHEARSAL, "operator": "DoesNotExist"});
         assert!(all[0]["spec"]["podSelector"]["matchExpressions"].as_array().unwrap().contains(&left_out));
         let own = json!({"podSelector": {"matchExpressions": [{"key": label::REHEARSAL, "operator": "Exists"}]}});
-        let ports = [5432, 5433, 6379, 9000].map(|port| json!({"port": port, "protocol": "TCP"}));
+        let ports = [3306, 5432, 5433, 6379, 9000].map(|port| json!({"port": port, "protocol": "TCP"}));
+        let dns = ["UDP", "TCP"].map(|protocol| json!({"port": 53, "protocol": protocol}));
+        let processes = json!({"podSelector": having(label::REHEARSED_PROCESS)});
         assert_eq!(all[3]["metadata"]["name"], "shop-rehearsal");
-        assert_eq!(all[3]["spec"]["egress"], json!([{"to": [own], "ports": ports}]));
+        let want = json!([{"to": [own], "ports": ports}, {"to": [own], "ports": dns}, {"to": [processes]}]);
+        assert_eq!(all[3]["spec"]["egress"], want);
     }
 
     /// The rules of all pods beyond those for projects, DNS and the internet.
@@ -278,7 +287,7 @@ mod tests {
             rule.to.as_ref().is_some_and(|to| !to.is_empty() && to.iter().all(|peer| peer.ip_block.is_none()))
         };
         let outside = rules.iter().filter(|rule| !is_inside(rule) && **rule != dns_rule(&Config::default().dns_peers));
-        assert_eq!((rules.len(), json!(Vec::from_iter(outside))), (5, json!([])));
+        assert_eq!((rules.len(), json!(Vec::from_iter(outside))), (7, json!([])));
     }
 
     #[test]

@@ -84,8 +84,12 @@ pub(crate) fn withhold(pod: &mut PodSpec, volume: &str) {
 /// The scheduler lets the first of them go anywhere, because it matches its own term. That needs one term for all
 /// volumes. The term selects by process type, so it also finds a pod that had the volume before it was shared.
 pub(crate) fn beside(pod: &mut PodSpec, processes: &BTreeSet<&str>) {
-    let values = Some(processes.iter().map(|name| (*name).to_owned()).collect());
-    let requirement = LabelSelectorRequirement { key: label::PROCESS.into(), operator: "In".into(), values };
+    beside_labelled(pod, label::PROCESS, processes.iter().map(|name| (*name).to_owned()).collect());
+}
+
+/// Keeps a pod on the node that has a pod whose label `key` has one of these values.
+pub fn beside_labelled(pod: &mut PodSpec, key: &str, values: Vec<String>) {
+    let requirement = LabelSelectorRequirement { key: key.into(), operator: "In".into(), values: Some(values) };
     let term = PodAffinityTerm {
         label_selector: Some(LabelSelector { match_expressions: Some(vec![requirement]), match_labels: None }),
         topology_key: "kubernetes.io/hostname".into(),

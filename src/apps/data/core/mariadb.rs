@@ -8,13 +8,16 @@ use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::object::Live;
-use bko_workload::parts::{empty_dir, secret_variable, variable};
+use bko_workload::parts::{empty_dir, restricted_container, secret_variable, variable};
+use bko_workload::single_server;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Container;
 
 use crate::backups::dump::{self, Jobs};
 use crate::database::{self, Credentials, DEFAULT_STORAGE, Database, OWNER};
 use crate::pass::{Pass, Plan, State};
 use crate::project::Project;
+use crate::rehearsal_agent::{FOLDER, PASSWORD};
 use crate::server::{self, DISK, LiveServer, Server};
 use crate::size::{self, MI, Wanted, invalid};
 use crate::{lost, names, resize, sleep};
@@ -153,6 +156,20 @@ fn serve(pass: &mut Pass<'_>, spec: &MariaDbSpec, status: &mut MariaDbStatus, ma
         summary: format!("a single MariaDB {version} server"),
     };
     server.keep(pass, &live)
+}
+
+/// The container of a rehearsal's empty server, which keeps its files in [`FOLDER`] and needs the variable [`PASSWORD`].
+pub(crate) fn temporary_server(real: &MariaDb, config: &Config) -> Result<Container, State> {
+    let version = real.status.as_ref().and_then(|status| status.version.as_deref()).or(real.spec.version.as_deref());
+    let wanted = resolve(&real.spec, version.unwrap_or(DEFAULT_VERSION), config)?;
+    let env = vec![
+        variable("DATA", format!("{FOLDER}/data")),
+        variable("SOCKET", format!("{FOLDER}/mysqld.sock")),
+        variable("SETTINGS", settings(&wanted)),
+        variable("MYSQL_PWD", format!("$({PASSWORD})")),
+    ];
+    let container = restricted_container("server", &wanted.image, &size::requirements(&wanted.resources()));
+    Ok(Container { command: Some(single_server::shell(START)), env: Some(env), ..container })
 }
 
 /// The server's options that follow from its memory. The caches of MyISAM and Aria would take 128 MB each.

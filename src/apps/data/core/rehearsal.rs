@@ -14,6 +14,7 @@
 //! | `planner`, `steps` | the state of one pass, and the order of the steps |
 //! | `copies`, `migration`, `checks` | the steps: restore the backups, run the release command, start both releases |
 //! | `rollback` | the last check: whether the live release's command still works |
+//! | `update` | what differs for an update of images, which starts a whole stack on copies of its volumes too |
 //! | `head_start` | pods that start during the step before their own |
 //! | `servers`, `server_pods` | the scratch servers, which stand in for the add-ons |
 //! | `app_pods`, `isolation` | the pods with the app's code, and their separation from everything real |
@@ -39,7 +40,9 @@ mod servers;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod update;
 
+pub(crate) use self::copies::report_name;
 pub use self::limits::objections;
 pub use self::planner::{Log, Observed, Plan};
 pub use self::queue::{has_slot, has_slot as has_turn, has_slot_among};

@@ -9,6 +9,8 @@
 //! | [`SERVE`] | [`Serve`] | in the image of PostgreSQL, as the scratch server that holds the copy of a database |
 //! | [`HOLD`] | [`Hold`] | as a sidecar of the release command, which starts before [`PROVE`] |
 //! | [`PROVE`] | [`Prove`] | as the last init container of each pod with the app's code |
+//! | [`NAMES`] | [`Names`] | for an update, as the name server by which its processes find each other |
+//! | [`COUNT`] | [`Count`] | for an update, on the copy of a volume before and after the new images have started |
 //!
 //! A pod can start during the step before its own. [`PROVE`] then waits at a [`Gate`], which the scratch servers open.
 
@@ -21,7 +23,7 @@ use serde::{Deserialize, Serialize};
 pub const ORDER: &str = "BKO_REHEARSE";
 /// The variable of [`SERVE`] that holds the password of the roles `app` and `bko_dump`.
 pub const PASSWORD: &str = "PASSWORD";
-/// The only folder that [`SERVE`] writes to.
+/// The only folder that [`SERVE`] writes to, and the one that [`COUNT`] reads.
 pub const FOLDER: &str = "/scratch";
 
 /// The step that runs a scratch server until it is stopped.
@@ -30,12 +32,16 @@ pub const SERVE: &str = "serve";
 pub const HOLD: &str = "hold";
 /// The step that verifies that its pod can reach only the scratch servers.
 pub const PROVE: &str = "prove";
+/// The step that answers DNS queries with the addresses that [`PROVE`] has announced.
+pub const NAMES: &str = "names";
+/// The step that counts the files in [`FOLDER`], and leaves a [`Census`] as its termination message.
+pub const COUNT: &str = "count";
 
 /// The port of a scratch server to which [`HOLD`] and [`PROVE`] connect. It opens once a dump can be restored.
-pub(crate) const CONTROL_PORT: u16 = 5433;
+pub const CONTROL_PORT: u16 = 5433;
 /// A port on which a scratch server accepts every connection. Only the egress policy blocks it, so a pod that can
 /// connect is not isolated.
-pub(crate) const WITNESS_PORT: u16 = 5434;
+pub const WITNESS_PORT: u16 = 5434;
 
 /// The start of the message for people with which [`PROVE`] reports a reachable address that must be closed.
 pub const NOT_ISOLATED: &str = "its pod is not isolated";
@@ -117,12 +123,47 @@ pub struct Prove {
     /// What to wait for after the check, and before `begin`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gate: Option<Gate>,
+    /// The control port of [`NAMES`], and the host names that are to lead to this pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub announce: Option<(SocketAddr, Vec<String>)>,
 }
 
 impl Default for Prove {
     fn default() -> Self {
-        Self { open: Vec::new(), closed: Vec::new(), begin: Vec::new(), patience_seconds: 30, gate: None }
+        Self {
+            open: Vec::new(),
+            closed: Vec::new(),
+            begin: Vec::new(),
+            patience_seconds: 30,
+            gate: None,
+            announce: None,
+        }
     }
+}
+
+/// The arguments of the name server.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct Names {
+    /// The project's namespace, which may follow a host name as in `db.app-shop.svc`.
+    pub namespace: String,
+}
+
+/// The arguments of a count of files.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct Count {
+    /// The files to list in [`Census::sample`]. Without any, the largest are listed.
+    pub sample: Vec<u32>,
+}
+
+/// The files of a volume, without empty ones, caches, logs and temporary files.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct Census {
+    /// The number of files.
+    pub files: u64,
+    /// Their total size.
+    pub bytes: u64,
+    /// Some of the files, each as a hash of its path and its size.
+    pub sample: Vec<(u32, u64)>,
 }
 
 /// Finds the line of JSON that a scratch server prints to its log after the release command has exited.

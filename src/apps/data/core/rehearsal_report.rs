@@ -12,7 +12,7 @@ mod unchecked;
 use std::time::Duration;
 
 use bko_apps_core::api::{
-    CheckReport, DatabaseReport, MigrationReport, Rehearsal, RehearsalPhase, RehearsalStatus, ServerError,
+    CheckReport, DatabaseReport, MigrationReport, Rehearsal, RehearsalPhase, RehearsalStatus, ServerError, VolumeReport,
 };
 use bko_apps_core::validate::RELEASE;
 use bko_base::table::{self, Cell, Shrink};
@@ -135,6 +135,7 @@ fn line(text: &str) -> String {
 fn facts(rehearsal: &Rehearsal, status: &RehearsalStatus) -> Vec<(&'static str, String)> {
     let (report, spec) = (&status.report, &rehearsal.spec);
     let mut all = Vec::from_iter(report.databases.iter().filter_map(|one| Some(("Data", describe_copy(one, status)?))));
+    all.extend(report.volumes.iter().map(|volume| ("Volume", describe_volume(volume))));
     all.extend(report.migration.iter().map(|run| ("Migration", describe_migration(run))));
     for DatabaseReport { name, findings, .. } in &report.databases {
         let Some(found) = findings else { continue };
@@ -204,6 +205,15 @@ fn describe_copy(database: &DatabaseReport, status: &RehearsalStatus) -> Option<
         });
     let parts = Vec::from_iter([size, backup, age].into_iter().flatten());
     (!parts.is_empty()).then(|| format!("{}: {}", database.name, parts.join(", ")))
+}
+
+/// The backup of a volume's copy, and its files before and after the new images have started.
+fn describe_volume(volume: &VolumeReport) -> String {
+    let contents =
+        |(files, bytes): (i64, i64)| format!("{} with {}", plural(files, "file"), quantity::size(bytes.unsigned_abs()));
+    let after = volume.files_after.zip(volume.bytes_after).map(|after| format!(", afterwards {}", contents(after)));
+    let before = contents((volume.files_before, volume.bytes_before));
+    format!("{}: {before} from the backup {}{}", volume.name, volume.backup, after.unwrap_or_default())
 }
 
 /// The duration and the result of the release command.

@@ -11,12 +11,15 @@
 //! | `groups`, `values`, `digests` | a table with its partitions, and which of its values were lost or overwritten |
 //! | `findings`, `types`, `ranking` | the comparison of those measurements, cut down to a size that fits a status |
 //! | `app_pod` | the steps beside the app's code: the isolation check and the sidecar |
+//! | `names`, `census` | the steps for an update: its name server, and the count of a volume's files |
 
 mod app_pod;
+mod census;
 mod digests;
 mod findings;
 mod groups;
 mod locks;
+mod names;
 mod postgres;
 mod ranking;
 pub(crate) mod serve;
@@ -44,7 +47,7 @@ pub struct RehearseArgs {
     /// The password of the temporary server
     #[arg(long, env = PASSWORD, hide = true, hide_env_values = true)]
     password: Option<String>,
-    /// Folder for the temporary server
+    /// Folder for the temporary server, or with the files to count
     #[arg(long, hide = true, default_value = FOLDER)]
     scratch_dir: PathBuf,
     /// File to which an error is written
@@ -60,6 +63,10 @@ enum Step {
     Hold,
     /// Verify that this pod can reach only its temporary servers
     Prove,
+    /// Answer DNS queries for the processes of the rehearsal
+    Names,
+    /// Count the files in the copy of a volume
+    Count,
 }
 
 impl RehearseArgs {
@@ -91,6 +98,18 @@ impl RehearseArgs {
             Step::Hold => {
                 app_pod::hold(&self.order()?, stopped).await;
                 Ok(())
+            }
+            Step::Names => {
+                let order = self.order()?;
+                tokio::select! {
+                    outcome = names::serve(&order) => outcome,
+                    () = stopped => Ok(()),
+                }
+            }
+            Step::Count => {
+                let census =
+                    census::take(&self.scratch_dir, &self.order()?).context("cannot read the volume's copy")?;
+                std::fs::write(&self.report_file, serde_json::to_string(&census)?).context("cannot write the report")
             }
             Step::Prove => {
                 let order = self.order()?;

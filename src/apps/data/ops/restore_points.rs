@@ -1,4 +1,4 @@
-//! Returns code and data to the restore points of a release, or to the backups of `app update`. Shell.
+//! Returns code and data to the restore points of a release, or to the state before an update that has none. Shell.
 //!
 //! It makes the copies and writes one request. The controller waits for them, and moves the app in one release.
 
@@ -37,7 +37,9 @@ impl<'a> Destination<'a> {
     /// The state just before the release `number`. Fails if the app cannot return to it.
     pub(crate) fn before(app: &App, releases: &'a [Release], number: u32) -> Outcome<Self> {
         let mut data = DataReturn { before: number, ..DataReturn::default() };
-        if let Some(point) = UpdatePoint::of(app).filter(|point| is_of_release(point, releases, number)) {
+        let own = releases.iter().find(|release| release.spec.number == number);
+        let has_points = own.is_some_and(|release| release.restore_points().iter().any(|point| point.time.is_some()));
+        if let Some(point) = UpdatePoint::of(app).filter(|it| !has_points && is_of_release(it, releases, number)) {
             let release = point.before;
             if releases.iter().any(|one| one.spec.number == release && one.is_trimmed()) {
                 let why = format!("the images of v{release} were deleted to free disk space, so nothing was restored");
@@ -55,7 +57,8 @@ impl<'a> Destination<'a> {
         data.databases.extend(databases.map(|point| point.database.clone()));
         data.volumes.extend(points.iter().filter_map(saved_volume).map(|volume| volume.name));
         // The older images get the files that they have written.
-        Ok(Self { release, images: !data.volumes.is_empty(), data, saved: Saved::ByRelease(points) })
+        let images = !data.volumes.is_empty() || own.is_some_and(Release::is_update);
+        Ok(Self { release, images, data, saved: Saved::ByRelease(points) })
     }
 }
 

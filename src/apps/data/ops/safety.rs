@@ -115,7 +115,7 @@ impl Objects {
     /// Judges all data, by project and name. The data of a destroyed app counts too.
     pub(crate) fn pieces(&self, place: Option<&Place>, now: Timestamp) -> Vec<Piece> {
         let mut all = Vec::new();
-        for source in self.data.iter().filter(|source| source.keeps_data()) {
+        for source in self.data.iter().filter(|source| source.keeps_data() && !source.is_of_rehearsal()) {
             let app = self.app_in(source.namespace());
             let Some(project) = project_of(source.namespace()).filter(|_| !app.is_some_and(is_ephemeral)) else {
                 continue;
@@ -193,6 +193,12 @@ mod tests {
             volume("shop-pr-7"),
             volume("destroyed"),
             volume("foreign"),
+            (
+                "Volume",
+                "shop",
+                "copy",
+                json!({"metadata": {"labels": {label::REHEARSAL: "1"}}, "spec": {"size": "1Gi"}}),
+            ),
             ("Redis", "shop", "queue", json!({"spec": {"persistent": true}})),
             ("Redis", "shop", "cache", json!({})),
             ("ObjectBucket", "shop", "files", json!({})),

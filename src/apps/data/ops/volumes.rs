@@ -22,7 +22,12 @@ use crate::ops::version;
 /// All of them.
 pub(crate) async fn list(ctx: &Context) -> Outcome<Vec<Volume>> {
     ctx.app().await?;
-    ctx.list("").await
+    without_copies(ctx).await
+}
+
+/// Lists the project's volumes, apart from the temporary copies of rehearsals.
+pub(crate) async fn without_copies(ctx: &Context) -> Outcome<Vec<Volume>> {
+    ctx.list(&format!("!{}", label::REHEARSAL)).await
 }
 
 /// Makes a volume. With `wait`, it is returned once the controller has seen it.

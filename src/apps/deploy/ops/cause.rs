@@ -44,6 +44,15 @@ impl Cause {
         {
             return Self::of_build(app, number, failure);
         }
+        if let Some(held) = status.rehearsal.as_ref().filter(|_| reason == bko_apps_core::api::WAITING_FOR_ACCEPTANCE)
+            && let Ok(rehearsal) = crate::rehearsals::ops::rehearsals::get(ctx, held.number).await
+        {
+            return Self {
+                tail: rehearsal.status.and_then(|status| status.log_tail),
+                hint: status.hint.clone(),
+                ..cause
+            };
+        }
         let own = status.hint.clone().filter(|_| ready(&status.conditions).0 == reason);
         if own.is_none() && reason == "RootImage" && ctx.app().await.is_ok_and(|found| has_process_image(&found)) {
             let hint = format!("ask an administrator to run `{}`; the deploy then continues", root::consent(app));

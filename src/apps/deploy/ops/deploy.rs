@@ -195,7 +195,7 @@ impl Settings {
     /// The place of those that come from no file.
     pub(crate) const NO_FILE: &str = "settings";
     /// The fields of an App's spec that they replace.
-    pub(crate) const COVERED: [&str; 16] = settings_file::COVERED;
+    pub(crate) const COVERED: [&str; 17] = settings_file::COVERED;
 }
 
 impl From<settings_file::File> for Settings {

@@ -1,17 +1,14 @@
-//! `app update`: finds the image tags that have moved, and releases their new digests after a backup of the data. Shell.
+//! `app update`: finds the image tags that have moved, and asks the controller to release their new digests. Shell.
 //!
-//! The caller takes three steps: it reads the [`Plan`], has the data backed up, and sends back the digests that it has
-//! seen. So a tag that moves again in between changes nothing.
+//! The caller reads the [`Plan`], and sends back the digests that it has seen. So a tag that moves again in between
+//! changes nothing. The controller rehearses the release, backs up the data and rolls it out.
 
 mod tags;
-
-use std::collections::BTreeMap;
 
 use bko_apps_core::api::{App, Release, ReleaseSpec, annotation};
 use bko_apps_core::update_point::{self, Pin, UpdatePoint};
 use bko_base::printable;
 use bko_registry::Digest;
-use kube::ResourceExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -52,8 +49,12 @@ pub(crate) struct Update {
     pub(crate) release: u32,
     /// The images that get another digest.
     pub(crate) images: Vec<NewDigest>,
-    /// The `request` of the backups, which must all be verified. Without it, no rollback can return the data.
-    pub(crate) backups: Option<String>,
+    /// Whether the volumes and databases are neither backed up nor rehearsed. No rollback can then return the data.
+    #[serde(default)]
+    pub(crate) no_backup: bool,
+    /// Whether the new images are not tried on a copy of the data first.
+    #[serde(default)]
+    pub(crate) no_rehearsal: bool,
     /// A note for the release.
     pub(crate) note: Option<String>,
 }
@@ -80,7 +81,7 @@ pub(crate) fn new_digests(images: &[ImageState]) -> Vec<NewDigest> {
 }
 
 /// The App and its live release.
-pub(crate) async fn live(ctx: &Context) -> Outcome<(App, ReleaseSpec)> {
+async fn live(ctx: &Context) -> Outcome<(App, ReleaseSpec)> {
     let app = ctx.app().await?;
     let live: Option<Release> = ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?;
     let live = live.ok_or_else(|| refused("the app has no live release").hint("run `bko-install app deploy`"))?;
@@ -96,7 +97,7 @@ pub(crate) async fn plan(ctx: &Context, asker: Asker) -> Outcome<Plan> {
 }
 
 /// Refuses an update unless `release` is both live and the one that a new release takes its content from.
-pub(crate) fn require_rest(app: &App, release: u32) -> Outcome {
+fn require_rest(app: &App, release: u32) -> Outcome {
     let status = app.status.clone().unwrap_or_default();
     let (live, latest) = (status.live_release.unwrap_or(0), status.base_release().unwrap_or(0));
     if live != release {
@@ -112,14 +113,15 @@ pub(crate) fn require_rest(app: &App, release: u32) -> Outcome {
     Ok(())
 }
 
-/// Writes the digests into the App, together with the backups from which a rollback can restore the data.
+/// Writes the digests into the App. From there on, the update needs no client.
 pub(crate) async fn submit(ctx: &Context, update: Update) -> Outcome<Submitted> {
     let ctx = &ctx.acting_as_caller().await;
     let (app, live) = live(ctx).await?;
-    let mut point = checked(&app, &live, &update.images)?;
+    let point = checked(&app, &live, &update.images)?;
+    let point = UpdatePoint { backs_up: !update.no_backup, skips_rehearsal: update.no_rehearsal, ..point };
     require_rest(&app, update.release)?;
-    if let Some(request) = &update.backups {
-        point.backups = update_backups::verified(ctx, &app, &live, request).await?;
+    if point.backs_up {
+        update_backups::require_location(ctx, &app, &live).await?;
     }
     // Only a deploy resolves the app's own image again, also to a digest that a rollback has left in the settings.
     let goal = match point.own {
@@ -129,25 +131,13 @@ pub(crate) async fn submit(ctx: &Context, update: Update) -> Outcome<Submitted> 
         }
         None => Goal::default(),
     };
-    let names = Vec::from_iter(update.images.iter().map(|one| one.process.as_deref().unwrap_or("the image")));
-    let subject = printable::line(&format!("Update {}", names.join(", ")), 200);
     let change = Change::new(goal, move |app| {
         require_rest(app, point.before)?;
-        write(app, &point);
-        app.annotations_mut().insert(annotation::SUBJECT.into(), subject.clone());
+        point.request(app);
         Ok(())
     });
     let request = change.submit(ctx, update.note).await?;
     Ok(Submitted { handle: request.handle(), request: request.token, version: None })
-}
-
-fn write(app: &mut App, point: &UpdatePoint) {
-    let own = point.own.clone().or_else(|| UpdatePoint::of(app)?.own);
-    if let Some(pin) = &point.own {
-        app.spec.image = Some(pin.reference());
-    }
-    update_point::pin_processes(app, &point.processes);
-    UpdatePoint { own, ..point.clone() }.write(app);
 }
 
 /// The update, if each of its images is one whose tag the app follows.
@@ -155,7 +145,8 @@ fn checked(app: &App, live: &ReleaseSpec, images: &[NewDigest]) -> Outcome<Updat
     if images.is_empty() {
         return Err(usage("images: expected at least one image"));
     }
-    let (known, mut processes, mut own) = (tags::listed(app, live), BTreeMap::new(), None);
+    let known = update_point::followed(app, live);
+    let mut point = UpdatePoint { before: live.number, ..UpdatePoint::default() };
     for NewDigest { process, image, digest } in images {
         let shown = printable::line(image, 200);
         let Some(state) = known.iter().find(|one| one.process == *process && one.image == *image) else {
@@ -168,21 +159,17 @@ fn checked(app: &App, live: &ReleaseSpec, images: &[NewDigest]) -> Outcome<Updat
         if digest.parse::<Digest>().is_err() || *digest == state.current {
             return Err(usage(format!("images: expected a new digest for \"{shown}\", as sha256: and 64 hex digits")));
         }
-        let pin = Pin { image: image.clone(), digest: digest.clone() };
-        let earlier = match process {
-            Some(name) => processes.insert(name.clone(), pin),
-            None => own.replace(pin),
-        };
-        if earlier.is_some() {
+        if point.add(process.clone(), Pin { image: image.clone(), digest: digest.clone() }).is_some() {
             return Err(usage(format!("images: \"{shown}\" is listed twice for one process")));
         }
     }
-    Ok(UpdatePoint { before: live.number, processes, own, backups: Vec::new() })
+    Ok(point)
 }
 
 #[cfg(test)]
 mod tests {
     use bko_base::json::{from_slice, from_value};
+    use kube::ResourceExt as _;
     use serde_json::{Value, json};
 
     use super::*;
@@ -217,13 +204,13 @@ mod tests {
     fn an_update_writes_exactly_its_digests_and_keeps_following_the_tags() {
         let ((mut app, live), digest) = (stack(), sha256("2"));
         let point = checked(&app, &live, &[new(None, "web:1", &digest), new(Some("db"), "db:1", &digest)]).unwrap();
-        write(&mut app, &point);
+        point.request(&mut app);
         let pins: Value = from_slice(app.annotations()[annotation::PINNED_IMAGES].as_bytes()).unwrap();
         assert_eq!([&pins["db"]["image"], &pins["db"]["digest"]], ["hub.example/db:1", digest.as_str()]);
         assert_eq!(app.spec.image, Some(format!("hub.example/web:1@{digest}")));
         let point = checked(&app, &live, &[new(Some("db"), "db:1", &sha256("3"))]).unwrap();
-        write(&mut app, &point);
-        assert_eq!(tags::listed(&app, &live)[0].image, "hub.example/web:1");
+        point.request(&mut app);
+        assert_eq!(update_point::followed(&app, &live)[0].image, "hub.example/web:1");
     }
 
     #[test]

@@ -143,29 +143,21 @@
     call: {operation: promote, body: {from: query.from, release: form.release|whole, note: form.note or none}}
     then: url('/apps', path.project, 'changes', answer.handle)
 
-# An update has up to three steps: the check of the tags, the backups, and the release.
 - path: /apps/{project}/update
   template: update.html
   reads:
     app: getAppOverview
     plan: {operation: getUpdate, when: app.live}
   action:
-    call: {operation: backUpForUpdate}
-    then: url('/apps', path.project, 'update', 'backups', answer.request)
-
-- path: /apps/{project}/update/backups/{request}
-  template: update-backups.html
-  reads: {all: listUpdateBackups}
-  live: {every: 2s, until: "not all|rejectattr('backup')|list and not all|selectattr('backup.phase', 'eq', 'Running')|list"}
-
-- path: /apps/{project}/update/confirm
-  template: update-confirm.html
-  reads: {app: getAppOverview, plan: getUpdate}
-  action:
     requires:
       a registry has not answered, so nothing was updated: not plan.images|selectattr('error')|list
       a tag has moved since this page was loaded, so nothing was updated; review the new digests and confirm again: form.digests == plan.updates|map(attribute='digest')|join(' ')
     call:
       operation: updateImages
-      body: {release: form.release|whole, images: plan.updates, backups: query.backups or none, note: form.note or none}
+      body:
+        release: form.release|whole
+        images: plan.updates
+        noBackup: true if form.noBackup else false
+        noRehearsal: true if form.noRehearsal else false
+        note: form.note or none
     then: url('/apps', path.project, 'changes', answer.handle)

@@ -1,9 +1,12 @@
-//! The faults in an app's status. Each has its own key, so that none hides another. Pure.
+//! The faults in an app's status, and the result of its scheduled update. Each fault has its own key, so that none
+//! hides another. Pure.
 
 #[cfg(test)]
 mod tests;
 
-use bko_apps_core::api::{AppPhase, AppStatus, HeadState, READY, RunResult, ScheduleStatus, WAITING_FOR_ACCEPTANCE};
+use bko_apps_core::api::{
+    AppPhase, AppStatus, HeadState, READY, RunResult, ScheduleStatus, UpdateStage, WAITING_FOR_ACCEPTANCE,
+};
 use bko_apps_core::backup_stop::STOPPED_FOR_BACKUP;
 use bko_apps_core::claims::STOPPED_FOR_DISK;
 use bko_apps_core::connection::SOURCE;
@@ -11,6 +14,7 @@ use bko_apps_core::disk::Stop;
 use bko_base::condition;
 
 use crate::faults::App;
+use crate::notice::Notice;
 use crate::sight::{Fault, Sight, Sights};
 
 pub(crate) fn judge(app: &App) -> Sights {
@@ -54,12 +58,40 @@ fn is_about_instances(status: &AppStatus, reason: &str) -> bool {
         && status.processes.values().any(|process| process.reason.as_deref() == Some(reason))
 }
 
+/// Whether the condition `Ready` has this reason because the release of a scheduled update has failed.
+fn is_about_scheduled_update(status: &AppStatus, reason: &str) -> bool {
+    let release = status.update.as_ref().filter(|update| update.scheduled).and_then(|update| update.release);
+    status.failure.as_ref().is_some_and(|failure| Some(failure.release) == release && failure.reason == reason)
+}
+
+/// The result of the last update, if the schedule has started it. Whoever runs `app update` sees the result there.
+pub(crate) fn update_result(app: &App) -> Option<Notice> {
+    let (name, update) = (app.name()?, app.status.update.as_ref().filter(|it| it.scheduled && it.is_result())?);
+    let outcome = match update.stage {
+        UpdateStage::Live => "is live",
+        UpdateStage::Returned => "failed, and was undone",
+        UpdateStage::Skipped => "was skipped",
+        _ => "failed",
+    };
+    Some(Notice {
+        key: format!("update/{name}"),
+        time: update.since.0,
+        kind: "update",
+        app: Some(name.into()),
+        title: format!("The scheduled update of the app {name} {outcome}"),
+        detail: update.message.clone(),
+        command: format!("bko-install app info --app {name}"),
+    })
+}
+
 fn deploy(app: &str, status: &AppStatus) -> Sight {
     match (status.phase, condition::find(&status.conditions, READY)) {
         (Some(AppPhase::Running | AppPhase::Sleeping), _) => Sight::Well,
         (_, Some(ready)) if ready.reason == WAITING_FOR_ACCEPTANCE => Sight::Well,
         // The volume is reported.
         (_, Some(ready)) if ready.reason == bko_apps_core::data_loss::DATA_LOST => Sight::Unsure,
+        // The update's result is reported.
+        (_, Some(ready)) if is_about_scheduled_update(status, &ready.reason) => Sight::Unsure,
         // Whoever has cancelled a deploy knows of it.
         (Some(AppPhase::Failed), Some(ready))
             if ready.reason != "Cancelled" && !is_about_instances(status, &ready.reason) =>

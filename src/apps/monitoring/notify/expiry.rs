@@ -10,6 +10,7 @@ use std::time::Duration;
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::NAMESPACE;
 use bko_base::json;
+use bko_core::drift::{self, DriftedObject};
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Source, Watch};
 use jiff::Timestamp;
@@ -28,9 +29,10 @@ const READ_INTERVAL: Duration = Duration::from_secs(3600);
 /// What the installer and the console have written to the ConfigMap.
 #[derive(Default, Deserialize)]
 #[serde(from = "ConfigMap")]
-struct Published {
+pub(crate) struct Published {
     warns_of_age: bool,
     tokens: Vec<Token>,
+    pub(crate) drift: Vec<DriftedObject>,
 }
 
 impl From<ConfigMap> for Published {
@@ -38,7 +40,8 @@ impl From<ConfigMap> for Published {
         let data = map.data.unwrap_or_default();
         let tokens = data.get("tokens.v1.json").and_then(|text| json::from_slice(text.as_bytes()).ok());
         let warns_of_age = data.get("ageWarnings").is_some_and(|text| text == "true");
-        Self { warns_of_age, tokens: tokens.unwrap_or_default() }
+        let drift = data.get(drift::KEY).and_then(|text| json::from_slice(text.as_bytes()).ok());
+        Self { warns_of_age, tokens: tokens.unwrap_or_default(), drift: drift.unwrap_or_default() }
     }
 }
 
@@ -58,6 +61,10 @@ impl Expiry {
         self.published.watch(client, Some(NAMESPACE))
     }
 
+    pub(crate) fn published(&self) -> Arc<Published> {
+        self.published.get(NAMESPACE, CONFIG_MAP).unwrap_or_default()
+    }
+
     /// Reads the certificates every hour, until it is dropped.
     pub(crate) async fn read_certificates(&self, nodes: &Cache<Node>) {
         loop {
@@ -68,7 +75,7 @@ impl Expiry {
     }
 
     pub(crate) fn sights(&self, databases: &[Arc<BackupSource>], nodes: &[Arc<Node>], now: Timestamp) -> Vec<Seen> {
-        let published = self.published.get(NAMESPACE, CONFIG_MAP).unwrap_or_default();
+        let published = self.published();
         let known = lock(&self.certificates);
         let kubelets = nodes.iter().map(|node| Certificate::Kubelet(node.name().into()));
         let all = Certificate::OF_CLUSTER.into_iter().chain(kubelets);

@@ -10,12 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bko_runtime::backoff::Backoff;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::message::Message;
+use crate::message::{Message, whole_seconds};
+use crate::notice::Notice;
 use crate::sight::{Sight, Sights};
-use crate::{apps, disks};
+use crate::{apps, disks, drift};
 
 /// The longest that an attempt may take.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(15);
@@ -27,6 +28,8 @@ const UNREACHABLE: u32 = 7;
 /// Bytes of open faults and of waiting messages. A ConfigMap holds 1 MiB.
 const MOST_OPEN: usize = 350_000;
 const MOST_WAITING: usize = 550_000;
+/// An older event is not reported, so the ledger can forget it.
+const NOTICE_MAX_AGE: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// All that the notifier remembers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -43,6 +46,12 @@ pub struct Ledger {
     pub heartbeats: BTreeMap<String, HeartbeatState>,
     /// The oldest first.
     outbox: Vec<Waiting>,
+    /// When the notifier began to look for events. Earlier ones are not reported.
+    #[serde(rename = "noticesSince", skip_serializing_if = "Option::is_none")]
+    notices_since: Option<Timestamp>,
+    /// The time of the last reported event of each key.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    announced: BTreeMap<String, Timestamp>,
 }
 
 /// A fault that has not ended.
@@ -117,6 +126,15 @@ fn size(value: &impl Serialize) -> usize {
     serde_json::to_vec(value).map_or(0, |bytes| bytes.len())
 }
 
+/// The occurrence to remember for an open fault whose change needs no new message.
+fn quiet_occurrence(key: &str, reported: &str, current: &str) -> Option<String> {
+    match key {
+        drift::KEY => drift::quiet_occurrence(reported, current),
+        _ if key.starts_with(disks::MEASURED) => disks::quiet_occurrence(reported, current),
+        _ => None,
+    }
+}
+
 impl Ledger {
     /// How many messages wait for a receiver.
     pub fn waiting(&self, receiver: &str) -> usize {
@@ -161,8 +179,8 @@ impl Ledger {
         let mut used = size(&self.open);
         for (key, sight) in sights {
             let Sight::Failing(fault) = sight else { continue };
-            if let Some(open) = self.open.get_mut(key).filter(|_| key.starts_with(disks::MEASURED))
-                && let Some(occurrence) = disks::quiet_occurrence(&open.occurrence, &fault.occurrence)
+            if let Some(open) = self.open.get_mut(key)
+                && let Some(occurrence) = quiet_occurrence(key, &open.occurrence, &fault.occurrence)
             {
                 open.occurrence = occurrence;
                 continue;
@@ -181,6 +199,21 @@ impl Ledger {
             used += key.len() + size(&open);
             self.outbox.push(Waiting { message: open.message.clone(), to: open.told.clone() });
             self.open.insert(key.clone(), open);
+        }
+        self.trim();
+    }
+
+    /// Queues each new event for the present receivers. One that is added later does not get it.
+    pub(crate) fn announce(&mut self, notices: &[Notice], now: Timestamp) {
+        let since = *self.notices_since.get_or_insert(whole_seconds(now));
+        let is_recent = |time: Timestamp| time >= since && now.duration_since(time) < NOTICE_MAX_AGE;
+        self.announced.retain(|_, time| is_recent(*time));
+        for notice in notices.iter().filter(|notice| is_recent(notice.time)) {
+            if self.announced.get(&notice.key).is_none_or(|last| *last < notice.time) {
+                self.announced.insert(notice.key.clone(), notice.time);
+                let to = self.receivers.keys().cloned().collect();
+                self.outbox.push(Waiting { message: Message::notice(notice), to });
+            }
         }
         self.trim();
     }

@@ -6,7 +6,9 @@
 //! | | |
 //! |---|---|
 //! | `settings`, `receiver` | what the installer and the administrator have set; pure |
+//! | `notice` | events that are reported once, and have no end; pure |
 //! | `sight`, `faults`, `apps`, `platform`, `disks`, `usage`, `freshness` | what is wrong, and for how long; pure |
+//! | `upgrades`, `drift` | what `cluster upgrade` and the console have recorded; pure |
 //! | `message`, `ledger` | what is said, what was told and what waits; pure |
 //! | `webhook`, `mail`, `kubelets` | the clients |
 //! | `delivery`, `heartbeat`, `tokens` | one attempt, one heartbeat, and the expiry of forge tokens |
@@ -17,6 +19,7 @@
 mod apps;
 mod delivery;
 mod disks;
+mod drift;
 mod expiry;
 mod faults;
 mod freshness;
@@ -26,6 +29,7 @@ mod ledger;
 mod limits;
 mod mail;
 mod message;
+mod notice;
 mod notifier;
 mod platform;
 mod receiver;
@@ -34,6 +38,7 @@ mod sight;
 mod store;
 mod term;
 mod tokens;
+mod upgrades;
 mod usage;
 mod webhook;
 mod world;

@@ -6,9 +6,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use crate::notice::Notice;
 use crate::sight::Fault;
 
-const LONGEST_DETAIL: usize = 600;
+pub(crate) const LONGEST_DETAIL: usize = 600;
+/// A notice is not kept among the open faults, so it has space for the whole cause of a failed upgrade.
+const LONGEST_NOTICE: usize = 1700;
 const LIST: &str = "bko-install cluster notify list";
 
 /// What a message is about.
@@ -19,7 +22,7 @@ pub enum State {
     Failing,
     /// It has ended.
     Resolved,
-    /// It is about the receiver itself.
+    /// It is about an event that has no end, or about the receiver itself.
     Info,
 }
 
@@ -50,7 +53,7 @@ fn id(about: &str, now: Timestamp) -> String {
     hex::encode(&Sha256::digest(format!("{about} {now}"))[..12])
 }
 
-fn whole_seconds(time: Timestamp) -> Timestamp {
+pub(crate) fn whole_seconds(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
@@ -66,6 +69,16 @@ impl Message {
             detail: printable::clip(&printable::line(&fault.detail, usize::MAX), LONGEST_DETAIL),
             command: printable::line(&fault.command, 400),
             time: whole_seconds(now),
+        }
+    }
+
+    pub(crate) fn notice(notice: &Notice) -> Self {
+        let detail = printable::clip(&printable::line(&notice.detail, usize::MAX), LONGEST_NOTICE);
+        let title = printable::line(&notice.title, 400);
+        Self {
+            app: notice.app.as_ref().map(|app| printable::line(app, 100)),
+            command: printable::line(&notice.command, 400),
+            ..Self::info(id(&notice.key, notice.time), notice.kind, title, detail, notice.time)
         }
     }
 

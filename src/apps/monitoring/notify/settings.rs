@@ -18,6 +18,10 @@ pub struct Settings {
     pub kubelet_insecure_tls: bool,
     /// The namespaces whose claims are measured beside those of projects.
     pub namespaces: Vec<String>,
+    /// The namespace in which `cluster upgrade` keeps its state.
+    pub operator_namespace: Option<String>,
+    /// Whether there is a console, which keeps the report of drift current.
+    pub has_console: bool,
     /// Whether the edge has certificates.
     pub has_edge: bool,
     /// The namespace in which the outcome of the cluster's archive is noted, if there is a place for it.

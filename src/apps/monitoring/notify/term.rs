@@ -29,7 +29,7 @@ use crate::sight::Patience;
 use crate::store::{NAME, Receivers, Store};
 use crate::tokens::{self, TokenExpiry};
 use crate::world::{View, World};
-use crate::{heartbeat, kubelets};
+use crate::{apps, heartbeat, kubelets};
 
 /// The time between two looks. A receiver gets one message in each, which is what Slack allows.
 const TICK: Duration = Duration::from_secs(1);
@@ -181,6 +181,10 @@ impl Term<'_> {
         if watches.is_filled || obstacle.is_some() {
             *lock(&self.verdict) = Some((Instant::now(), obstacle));
         }
+        let upgrades = world.upgrades(settings);
+        upgrades.apply_to(&mut sights, now);
+        let mut notices = upgrades.notices();
+        notices.extend(world.apps.all().iter().filter_map(|app| apps::update_result(app)));
         let delay = SignedDuration::from_secs(settings.delay_seconds.into());
         patience.settle(&mut sights, |key| before.open.contains_key(key), delay, now);
 
@@ -190,6 +194,7 @@ impl Term<'_> {
         let change = |ledger: &mut Ledger| {
             ledger.address(&names);
             ledger.heartbeats.retain(|name, _| receivers.heartbeats.contains_key(name));
+            ledger.announce(&notices, now);
             ledger.observe(&sights, |key| unseen.iter().any(|prefix| key.starts_with(*prefix)), now);
             if let Some(error) = &unmeasured {
                 ledger.unmeasured.clone_from(error);

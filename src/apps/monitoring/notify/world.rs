@@ -1,6 +1,6 @@
 //! The caches of all that can have a fault, and the view that they give. IO: their watches.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use bko_apps_core::api::{self, LogDrain};
 use bko_apps_core::backup_source::BackupSource;
@@ -9,6 +9,7 @@ use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::disk::{self, Report};
 use bko_apps_core::edge::{self, CertificateRecord};
 use bko_apps_core::log_lines::STORE_REPORT;
+use bko_core::upgrade;
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Source, Watch};
 use jiff::Timestamp;
@@ -24,7 +25,8 @@ use crate::kubelets::Measured;
 use crate::platform::{self, Drain, Workload};
 use crate::settings::Settings;
 use crate::sight::{Sight, Sights};
-use crate::{apps, tokens, usage};
+use crate::upgrades::Upgrades;
+use crate::{apps, drift, tokens, usage};
 
 /// The ConfigMap in which `cluster backup` notes its outcome.
 const OUTCOME: &str = "bko-backup-outcome";
@@ -55,6 +57,7 @@ pub(crate) struct World {
     drains: Cache<Drain>,
     log_store: Cache<ConfigMap>,
     workloads: [Cache<Workload>; 3],
+    upgrades: Cache<Upgrades>,
     pub(crate) nodes: Cache<Node>,
     pub(crate) expiry: Expiry,
     pub(crate) measured: Mutex<Option<Measured>>,
@@ -76,6 +79,7 @@ impl World {
             log_store: Cache::new(Source { name: Some(STORE_REPORT), ..Source::of::<ConfigMap>() }),
             workloads: [Source::of::<Deployment>(), Source::of::<StatefulSet>(), Source::of::<DaemonSet>()]
                 .map(|kind| Cache::new(lean(Source { labels: Some(platform::selector()), ..kind }))),
+            upgrades: Cache::new(Source { name: Some(upgrade::CONFIG_MAP), ..Source::of::<ConfigMap>() }),
             nodes: Cache::new(lean(Source::of::<v1::Node>())),
             expiry: Expiry::new(),
             measured: Mutex::default(),
@@ -91,7 +95,14 @@ impl World {
         all.extend(self.data.iter().map(|cache| cache.watch(client, None)));
         all.extend(settings.has_edge.then(|| self.certificates.watch(client, Some(edge::NAMESPACE))));
         all.extend(settings.archive_namespace.as_deref().map(|namespace| self.outcome.watch(client, Some(namespace))));
+        all.extend(settings.operator_namespace.as_deref().map(|name| self.upgrades.watch(client, Some(name))));
         all
+    }
+
+    /// What `cluster upgrade` has recorded. It is known even while other watches fail, as a bad release's may.
+    pub(crate) fn upgrades(&self, settings: &Settings) -> Arc<Upgrades> {
+        let namespace = settings.operator_namespace.as_deref();
+        namespace.and_then(|namespace| self.upgrades.get(namespace, upgrade::CONFIG_MAP)).unwrap_or_default()
     }
 
     pub(crate) fn view(&self, settings: &Settings, now: Timestamp) -> View {
@@ -133,13 +144,14 @@ impl World {
         let mut seen = Vec::from_iter(self.apps.all().iter().map(|app| faults::hold(app)));
         seen.extend(self.drains.all().iter().map(|drain| platform::drain(drain)));
         seen.push(self.log_store.get(NAMESPACE, STORE_REPORT).map(|report| platform::log_store(&report)));
-        let mut data = Vec::from_iter(self.data.iter().flat_map(Cache::all));
+        let mut data = Vec::from_iter(self.data.iter().flat_map(Cache::all).filter(|one| !one.is_of_rehearsal()));
         seen.extend(data.iter().flat_map(|one| [faults::health(one), faults::backups(one, now)]));
         data.retain(|one| one.kind == DataKind::Postgres);
         seen.extend(data.iter().map(|database| faults::log(database, now)));
         seen.extend(self.certificates.all().iter().map(|record| faults::certificate(record)));
         seen.extend(self.nodes.all().iter().map(|node| disks::pressure(node)));
         seen.extend(self.expiry.sights(&data, &self.nodes.all(), now));
+        seen.push(settings.has_console.then(|| drift::judge(&self.expiry.published().drift)));
         if let Some(namespace) = &settings.archive_namespace {
             let note = self.outcome.get(namespace, OUTCOME);
             seen.push(faults::archive(note.as_deref(), settings.archive_hours, self.since, now));

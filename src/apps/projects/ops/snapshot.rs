@@ -10,6 +10,7 @@ use bko_apps_core::{job, validate};
 use bko_runtime::lock;
 
 use super::rights;
+use crate::data::ops::volumes::without_copies;
 use crate::deploy::ops::cause::Cause;
 use crate::logs::ops::logs;
 use crate::ops::context::{Context, Outcome, instant, ready};
@@ -46,7 +47,7 @@ impl Snapshot {
         // First, so that nothing is older than the App that names it.
         let app = ctx.app().await?;
         let (mut releases, mut builds, volumes, instances) =
-            tokio::try_join!(ctx.list::<Release>(""), ctx.list::<Build>(""), ctx.list(""), instances::all(ctx))?;
+            tokio::try_join!(ctx.list::<Release>(""), ctx.list::<Build>(""), without_copies(ctx), instances::all(ctx))?;
         releases.sort_by_key(|release| Reverse(release.spec.number));
         builds.sort_by_key(|build| Reverse(build.spec.number));
         let status = app.status.clone().unwrap_or_default();

@@ -15,25 +15,27 @@ use crate::error::failed;
 const PORT: u16 = 8082;
 const PODS: &str = "app.kubernetes.io/name=bko-console";
 
-pub(super) struct Forward {
+/// A port of this machine that leads to a ready pod of the console.
+pub struct Forward {
     pods: Api<Pod>,
     listener: TcpListener,
 }
 
 impl Forward {
     /// It tries one tunnel, so that a missing pod or right is told before any link is.
-    pub(super) async fn open(cluster: kube::Client, port: Option<u16>) -> Outcome<Self> {
+    pub async fn open(cluster: kube::Client, port: Option<u16>) -> Outcome<Self> {
         let pods = Api::namespaced(cluster, NAMESPACE);
         tunnel(&pods).await?.close();
         Ok(Self { pods, listener: port_forward::listen(port, PORT).await? })
     }
 
-    pub(super) fn url(&self) -> Outcome<String> {
+    /// The origin at which the console answers while the port is served.
+    pub fn url(&self) -> Outcome<String> {
         Ok(format!("http://{}", self.listener.local_addr()?))
     }
 
     /// Serves while some work runs, which tells of its own failures.
-    pub(super) async fn during<T>(&self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    pub async fn during<T>(&self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
         let open = || async { tunnel(&self.pods).await.ok() };
         tokio::select! {
             ended = work => ended,

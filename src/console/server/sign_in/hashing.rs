@@ -57,6 +57,14 @@ impl Hasher {
     }
 }
 
+/// The hash that a console stores of this password.
+///
+/// # Errors
+/// When the password is too short or too long.
+pub async fn hash_password(password: &str) -> Outcome<String> {
+    Hasher::new().hash(&Secret(password.into())).await
+}
+
 fn hash(password: &str, salt: &[u8; 16]) -> Option<String> {
     Argon2::default().hash_password_with_salt(password.as_bytes(), salt).ok().map(|hash| hash.to_string())
 }

@@ -79,7 +79,7 @@ pub struct RestoreArgs {
 
 /// A restore chooses the components itself, and takes a bundle of images as `init` does.
 fn without_choice(arg: clap::Arg) -> clap::Arg {
-    if matches!(arg.get_id().as_str(), "only" | "skip") { arg.hide(true) } else { show_flags(arg) }
+    if matches!(arg.get_id().as_str(), "only" | "skip" | "keep_failed") { arg.hide(true) } else { show_flags(arg) }
 }
 
 fn class_pair(text: &str) -> Result<(String, String), String> {

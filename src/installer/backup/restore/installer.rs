@@ -68,7 +68,7 @@ pub(super) fn later(rendered: &Rendered, stores: &[&str]) -> Vec<String> {
 pub(super) fn init(args: &RestoreArgs, namespace: &str, skip: Vec<String>, global: &Global) -> Result<(), Failure> {
     // What a part of an installation would print about its use is not true yet.
     let global = Global { quiet: global.quiet || !skip.is_empty(), ..global.clone() };
-    let mut init = InitArgs { bundle: args.init.bundle.with_stored(None), ..args.init.clone() };
+    let mut init = InitArgs { bundle: args.init.bundle.with_stored(None), is_restore: true, ..args.init.clone() };
     init.choice.skip = skip;
     if namespace != OPERATOR_NAMESPACE {
         // By this the installer finds the record, and no other.

@@ -49,7 +49,7 @@ pub struct Plan {
     #[serde(skip)]
     pub kept: Vec<InventoryEntry>,
     /// What needs consent before anything is written.
-    #[serde(skip)]
+    #[serde(rename = "needsConsent", serialize_with = "sentences", skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<(Option<ObjectId>, PruneGuard)>,
     /// Objects that the same run has made before, for the sake of its lock.
     #[serde(skip)]
@@ -57,6 +57,10 @@ pub struct Plan {
     /// Whether the record must be written, and why.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
+}
+
+fn sentences<S: serde::Serializer>(guards: &[(Option<ObjectId>, PruneGuard)], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(guards.iter().map(|(object, guard)| guard.sentence(object.as_ref())))
 }
 
 /// One runlevel of a plan.

@@ -18,4 +18,7 @@ pub struct InventoryEntry {
     pub runlevel: Runlevel,
     /// Digest of its manifest, Secret data left out.
     pub digest: String,
+    /// The revision that created it; absent for the objects of a first installation, and for adopted ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub added: Option<u32>,
 }

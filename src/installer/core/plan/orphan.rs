@@ -188,6 +188,7 @@ mod tests {
             component: "c".into(),
             runlevel: Runlevel::Rc0,
             digest: String::new(),
+            added: None,
         }
     }
 

@@ -276,16 +276,34 @@ pub fn resolve(
 }
 
 fn policy(live: &Value, kind: &str, conflict: &FieldConflict, policies: &[FieldPolicy]) -> Policy {
-    let below = |field: &str| {
-        conflict.field.strip_prefix(field).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
-    };
-    let declared = policies.iter().find(|policy| policy.kind == kind && below(&policy.field));
+    let declared = policies.iter().find(|policy| policy.kind == kind && is_within(&conflict.field, &policy.field));
     match declared {
         Some(declared) => declared.policy,
         None if conflict.field == ".spec.replicas" && scales(live, &conflict.manager) => Policy::Yield,
         None if conflict.field.ends_with(".caBundle") => Policy::Yield,
         None => Policy::Fail,
     }
+}
+
+/// Whether a run would leave the field at the path of a change as it is, although it differs from the manifest.
+///
+/// Either the field is left to another manager, or it is still ours. Whoever changes a field becomes its owner, so in
+/// a field of ours admission or the API server has rewritten what we applied, and would do so again.
+pub fn is_left_as_is(live: &Value, path: &str, policies: &[FieldPolicy]) -> bool {
+    // Conflicts and field sets write `.labels.a/b` and `[name="c"]`, where a change has `.labels["a/b"]` and `[c]`.
+    let field = path.replace("[\"", ".").replace("\"]", "");
+    let is_yielded = |entry: &Value| {
+        let conflict = FieldConflict { manager: text(entry, "manager").into(), field: field.clone() };
+        policy(live, text(live, "kind"), &conflict, policies) == Policy::Yield
+    };
+    let mut owned = entries(live).filter(|entry| is_own(entry)).flat_map(|entry| fields::paths(&entry["fieldsV1"]));
+    let contains_field = |owned: String| is_within(&field, &owned.replace("[name=\"", "[").replace("\"]", "]"));
+    entries(live).filter(|entry| !is_own(entry)).any(is_yielded) || owned.any(contains_field)
+}
+
+/// Whether `field` is `parent`, or lies below it.
+fn is_within(field: &str, parent: &str) -> bool {
+    field.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
 /// Whether a manager has set the number of replicas as autoscalers and

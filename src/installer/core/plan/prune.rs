@@ -56,6 +56,11 @@ impl PruneGuard {
     pub(crate) fn of_share(deleted: usize, of: usize) -> Option<Self> {
         (deleted * 3 > of).then_some(Self::Share { deleted, of })
     }
+
+    /// The reason as people read it, after the object that it protects.
+    pub fn sentence(&self, object: Option<&ObjectId>) -> String {
+        object.map_or_else(|| self.to_string(), |object| format!("{object} {self}"))
+    }
 }
 
 impl fmt::Display for PruneGuard {
@@ -150,7 +155,7 @@ mod tests {
 
     fn entry(runlevel: Runlevel, kind: &str, name: &str) -> InventoryEntry {
         let id = ObjectId::core(kind, None, name);
-        InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }
+        InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new(), added: None }
     }
 
     fn ours() -> Orphan {

@@ -81,6 +81,9 @@ pub struct Revision {
     /// Where its objects are kept, without Secret data.
     #[serde(default)]
     pub objects: Vec<String>,
+    /// Whether it took over what earlier revisions do not describe, so that no failed run returns past it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub irreversible: bool,
 }
 
 /// What led to a revision.
@@ -89,7 +92,7 @@ pub struct Revision {
 pub enum Origin {
     /// `cluster init`.
     Init,
-    /// `cluster rollback` to an earlier revision.
+    /// `cluster rollback` to an earlier revision, or the return to it after a failure.
     Rollback(u32),
 }
 
@@ -151,13 +154,21 @@ impl Record {
             finished: None,
         };
         history.push(Revision {
-            revision: history.last().map_or(1, |last| last.revision.saturating_add(1)),
+            revision: installed.map_or(1, Self::next_revision),
             origin,
             run: run.clone(),
             counts: plan.counts(),
             objects: Vec::new(),
+            irreversible: false,
         });
-        history.drain(..history.len().saturating_sub(HISTORY));
+        // However many runs fail, the way back stays.
+        // `cluster upgrade` may also return from a revision that has succeeded, so the last two are kept.
+        let good = history.iter().rev().filter(|it| it.run.state == Progress::Installed && !it.objects.is_empty());
+        let good = Vec::from_iter(good.take(2).map(|it| it.revision));
+        while history.len() > HISTORY {
+            let oldest = history.iter().position(|it| !good.contains(&it.revision)).unwrap_or(0);
+            history.remove(oldest);
+        }
         Self { format: FORMAT, run, inventory: inventory(plan, installed), history, certificate_ends: BTreeMap::new() }
     }
 
@@ -196,6 +207,20 @@ impl Record {
         }
     }
 
+    /// The latest revision that succeeded and has its objects, which may be the present one.
+    pub fn last_good(&self) -> Option<&Revision> {
+        self.history.iter().rfind(|revision| revision.run.state == Progress::Installed && !revision.objects.is_empty())
+    }
+
+    /// The revisions after the one with this number, oldest first.
+    pub fn after(&self, number: u32) -> impl Iterator<Item = &Revision> {
+        self.history.iter().filter(move |revision| revision.revision > number)
+    }
+
+    fn next_revision(&self) -> u32 {
+        self.history.last().map_or(1, |last| last.revision.saturating_add(1))
+    }
+
     /// The version that rendered a revision's objects. A rollback applies those of the revision that it returns to.
     pub fn version_of<'a>(&'a self, revision: &'a Revision) -> &'a str {
         let source = match revision.origin {
@@ -212,6 +237,12 @@ impl Record {
 }
 
 fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<InventoryEntry> {
+    let recorded: BTreeMap<_, _> =
+        installed.into_iter().flat_map(|record| &record.inventory).map(|entry| (entry.id.to_ref(), entry)).collect();
+    let added = |change: &Change| match recorded.get(&change.id.to_ref()) {
+        Some(entry) => entry.added,
+        None => installed.filter(|_| change.action == Action::Create).map(Record::next_revision),
+    };
     let mut entries: Vec<InventoryEntry> = Vec::new();
     for level in &plan.levels {
         entries.extend(level.changes.iter().map(|change| InventoryEntry {
@@ -224,11 +255,10 @@ fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<InventoryEntry> {
             component: change.component.clone(),
             runlevel: level.runlevel,
             digest: change.digest.clone(),
+            added: added(change),
         }));
     }
     // An object to be deleted stays recorded until it is gone.
-    let recorded: std::collections::BTreeMap<_, _> =
-        installed.into_iter().flat_map(|record| &record.inventory).map(|entry| (entry.id.to_ref(), entry)).collect();
     let doomed = plan.deletions.iter().filter_map(|deletion| recorded.get(&deletion.id.to_ref())).copied();
     entries.extend(doomed.chain(&plan.kept).cloned());
     entries
@@ -305,6 +335,7 @@ mod tests {
             run: run(version),
             counts: Counts::default(),
             objects: Vec::new(),
+            irreversible: false,
         });
         let record = Record {
             format: FORMAT,

@@ -208,7 +208,10 @@ mod tests {
         .map(|(runlevel, kind, namespace, name)| {
             let id = ObjectId::core(kind, namespace, name);
             let live = json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": INSTALLER_MANAGER}}});
-            (InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }, live)
+            (
+                InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new(), added: None },
+                live,
+            )
         })
     }
 

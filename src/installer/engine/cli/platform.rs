@@ -15,7 +15,7 @@ use futures::future::LocalBoxFuture;
 use serde_json::Value;
 
 use super::Global;
-use crate::cluster::{Cluster, Preflight, RequestError};
+use crate::cluster::{Cluster, Preflight, RequestError, UndoHook};
 
 /// What one executable consists of.
 #[derive(Debug)]
@@ -78,6 +78,8 @@ pub struct Extension {
     pub roles: Option<Roles>,
     /// Checks what it needs outside the cluster. It is also called for an installation without the family.
     pub preflight: Option<Preflight>,
+    /// Undoes its own state in a rollback, and in the return after a failed run.
+    pub undo: Option<UndoHook>,
     /// Checks it once it is installed, for `cluster check`.
     pub health: for<'a> fn(&'a Cluster, &'a Rendered) -> Health<'a>,
     /// What `cluster init` prints about it at the end.
@@ -98,6 +100,7 @@ impl Extension {
             cluster_verbs: None,
             roles: None,
             preflight: None,
+            undo: None,
             health: |_, _| Box::pin(async { Ok(Vec::new()) }),
             next_steps: |_, _, _| Box::pin(async { NextSteps::default() }),
             notice: |_| None,
@@ -116,7 +119,8 @@ pub struct NextSteps {
 }
 
 impl NextSteps {
-    /// The label of a line that says why the installation cannot work. `cluster init` fails with its text.
+    /// The label of a line that says why the installation cannot work. `cluster init` fails with its text, and
+    /// an upgrade returns to the last good revision.
     pub const FAILED: &'static str = "failed";
 }
 

@@ -127,6 +127,7 @@ fn every_event(global: Global, output: Output) -> Reporter {
         (Output::Text, Event::Warning { .. } | Event::Retrying { .. } | Event::Stopping) => {
             message(&global, &event.to_string())
         }
+        (Output::Text, Event::ReturnFailed { .. }) => complain(&event.to_string()),
         (Output::Text, _) if global.quiet => {}
         (Output::Text, event) => drop(print(&printable(&event.to_string()))),
     })

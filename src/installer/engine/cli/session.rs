@@ -12,7 +12,7 @@ use crate::cluster::lock::LockError;
 use crate::cluster::record::{NAME, RecordError};
 use crate::cluster::wait::WaitError;
 use crate::cluster::{Cluster, Event, Limits, Reporter, RequestError};
-use crate::install::{AdoptError, InstallError};
+use crate::install::{AdoptError, Aftermath, HalfApplied, InstallError};
 
 /// Connects, and makes Ctrl-C end the run after the requests in flight; the
 /// second Ctrl-C ends it at once.
@@ -27,8 +27,16 @@ pub async fn open(
     let interrupt = CancellationToken::new();
     tokio::spawn(watch_signals(interrupt.clone(), reporter.clone()));
     let limits = Limits { concurrency: concurrency.into(), deadline };
-    let cluster = Cluster::new(client, limits, interrupt, reporter).with_families(global.platform.families());
-    Ok(cluster.with_preflights(global.platform.extensions.iter().filter_map(|it| it.preflight).collect()))
+    Ok(with_platform(Cluster::new(client, limits, interrupt, reporter), global))
+}
+
+/// Gives a cluster the families of this executable, their checks, and the hooks that undo their state.
+pub fn with_platform(cluster: Cluster, global: &Global) -> Cluster {
+    let extensions = global.platform.extensions;
+    cluster
+        .with_families(global.platform.families())
+        .with_preflights(extensions.iter().filter_map(|it| it.preflight).collect())
+        .with_undo_hooks(extensions.iter().filter_map(|it| it.undo).collect())
 }
 
 async fn watch_signals(interrupt: CancellationToken, report: Reporter) {
@@ -58,6 +66,8 @@ fn now() -> tokio::time::Instant {
 /// An installation's error, with its exit code and how to mend it.
 pub fn failure(error: InstallError) -> Failure {
     match error {
+        InstallError::HalfApplied(failure) => half_applied(*failure),
+        InstallError::Undo(error) => Failure::new(Code::Failed, error),
         InstallError::Apply(error) => request(error),
         InstallError::Observe(mut errors) if errors.len() == 1 => match errors.pop() {
             Some(error) => request(error),
@@ -119,8 +129,45 @@ pub fn failure(error: InstallError) -> Failure {
     }
 }
 
+/// The failure of the cause, with a hint that also says in which state the installation is.
+fn half_applied(HalfApplied { cause, aftermath, unready_before }: HalfApplied) -> Failure {
+    let names_pod = matches!(&cause, InstallError::Wait(WaitError::NotReady(why)) if why.missing_image().is_none());
+    let mut failure = failure(cause);
+    let state = match aftermath {
+        Aftermath::Stays => return failure,
+        Aftermath::Kept { revision } => {
+            format!(
+                "the failed state is kept; `bko-install cluster rollback {revision}` goes back to the last good one"
+            )
+        }
+        Aftermath::Returned { revision } => {
+            // The return has replaced the pod that the usual hint describes.
+            if names_pod && unready_before.is_none() {
+                failure.hint = None;
+            }
+            format!(
+                "the installation has returned to revision {revision}, and does not remember this run's values; \
+                 --keep-failed keeps the failed state for debugging"
+            )
+        }
+        Aftermath::ReturnFailed { revision, is_interrupted } => {
+            if is_interrupted {
+                failure.code = Code::Interrupted;
+            }
+            format!(
+                "the return to revision {revision} did not finish, so parts of the platform may be down; \
+                 `bko-install cluster rollback {revision}` tries again"
+            )
+        }
+    };
+    let unrelated = unready_before
+        .map(|object| format!("{object} was not ready before this run either, so it may need a repair of its own"));
+    let hints: Vec<String> = failure.hint.take().into_iter().chain(unrelated).chain([state]).collect();
+    failure.hint(hints.join("\n      "))
+}
+
 /// An error of the record.
-pub(crate) fn record(error: RecordError) -> Failure {
+pub fn record(error: RecordError) -> Failure {
     let hint = error.hint();
     match error {
         RecordError::Request { source: source @ RequestError::Interrupted, .. } => request(source),

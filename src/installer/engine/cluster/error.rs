@@ -142,6 +142,25 @@ pub enum RequestError {
     },
 }
 
+impl RequestError {
+    /// The object, if the error is a refusal that concerns only this one.
+    pub(crate) fn object(&self) -> Option<&ObjectId> {
+        match self {
+            Self::Conflict { object, .. }
+            | Self::Contested { object, .. }
+            | Self::Tracked { object, .. }
+            | Self::Inherited { object, .. }
+            | Self::Immutable { object, .. }
+            | Self::Refused { object, .. }
+            | Self::Unfit { object, .. }
+            | Self::Lossy { object, .. }
+            | Self::Malformed { object, .. }
+            | Self::NotServed { object } => Some(object.as_ref()),
+            _ => None,
+        }
+    }
+}
+
 fn list(conflicts: &[FieldConflict]) -> String {
     let texts = conflicts.iter().map(|conflict| format!("{} of \"{}\"", conflict.field, conflict.manager));
     texts.collect::<Vec<_>>().join(", ")

@@ -36,7 +36,7 @@ pub enum Event {
     },
     /// Nothing has to be written.
     UpToDate,
-    /// Something is done so that the nodes have our image.
+    /// Something is done so that the nodes have an image.
     Image {
         /// Its reference.
         image: String,
@@ -145,6 +145,30 @@ pub enum Event {
         why: String,
         /// Until the next attempt.
         delay_ms: u64,
+    },
+    /// The run has failed, and begins to return to the last good revision.
+    Returning {
+        /// The revision's number.
+        revision: u32,
+        /// Why the run failed, with the Events and log lines from before the return.
+        cause: String,
+    },
+    /// The installation is back at the revision.
+    Returned {
+        /// The revision's number.
+        revision: u32,
+    },
+    /// The return has failed too.
+    ReturnFailed {
+        /// The revision's number.
+        revision: u32,
+        /// The return's error.
+        why: String,
+    },
+    /// The run has failed, and its changes stay.
+    NotReturned {
+        /// Why there is no return.
+        why: String,
     },
     /// The run was asked to end.
     Stopping,
@@ -299,6 +323,12 @@ impl fmt::Display for Event {
                 records.iter().try_for_each(|record| write!(f, "\n  {record}"))
             }
             Self::Retrying { request, why, delay_ms } => write!(f, "trying again in {delay_ms} ms to {request}: {why}"),
+            Self::Returning { revision, cause } => {
+                write!(f, "returning to revision {revision}, because {}", cause.lines().next().unwrap_or_default())
+            }
+            Self::Returned { revision } => write!(f, "returned to revision {revision}"),
+            Self::ReturnFailed { revision, why } => write!(f, "the return to revision {revision} failed: {why}"),
+            Self::NotReturned { why } => write!(f, "not returning to an earlier revision: {why}"),
             Self::Stopping => write!(f, "stopping after the current requests; press Ctrl-C again to stop immediately"),
             Self::Warning { message } => write!(f, "warning: {message}"),
         }

@@ -47,10 +47,12 @@ pub enum LockError {
     #[error("the installer lost its lock during the run")]
     Lost,
     /// The request failed.
-    #[error("cannot {what} lease \"{NAME}\" in namespace \"{namespace}\"")]
+    #[error("cannot {what} lease \"{name}\" in namespace \"{namespace}\"")]
     Request {
         /// `take` or `watch`.
         what: &'static str,
+        /// The Lease.
+        name: &'static str,
         /// Where.
         namespace: String,
         /// The cause.
@@ -65,6 +67,7 @@ pub enum LockError {
 #[derive(Debug)]
 pub struct Lock {
     leases: Api<Lease>,
+    name: &'static str,
     stop: CancellationToken,
     lost: CancellationToken,
     renewal: JoinHandle<Option<Lease>>,
@@ -76,19 +79,34 @@ pub struct Lock {
 /// # Errors
 /// When another installer is at work, or when the request fails.
 pub async fn take(cluster: &Cluster, namespace: &str, holder: &str) -> Result<Lock, LockError> {
+    take_named(cluster, namespace, NAME, holder).await
+}
+
+/// Takes a lock with a Lease of its own, for a command that runs installers while it holds that lock.
+///
+/// # Errors
+/// Those of [`take`].
+pub async fn take_named(
+    cluster: &Cluster,
+    namespace: &str,
+    name: &'static str,
+    holder: &str,
+) -> Result<Lock, LockError> {
     let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), namespace);
-    let failed = |source| LockError::Request { what: "take", namespace: namespace.into(), source: Box::new(source) };
+    let failed =
+        |source| LockError::Request { what: "take", name, namespace: namespace.into(), source: Box::new(source) };
     let lease = loop {
-        match in_time(cluster, leases.create(&PostParams::default(), &new_lease(holder, cluster.lock_duration))).await?
+        match in_time(cluster, leases.create(&PostParams::default(), &new_lease(name, holder, cluster.lock_duration)))
+            .await?
         {
             Ok(lease) => break lease,
             Err(kube::Error::Api(status)) if status.code == 409 => {}
             Err(error) => return Err(failed(error)),
         }
-        let Some(stale) = wait_for_expiry(cluster, &leases, namespace).await? else { continue };
+        let Some(stale) = wait_for_expiry(cluster, &leases, namespace, name).await? else { continue };
         let mut ours = stale;
-        ours.spec = new_lease(holder, cluster.lock_duration).spec;
-        match in_time(cluster, leases.replace(NAME, &PostParams::default(), &ours)).await? {
+        ours.spec = new_lease(name, holder, cluster.lock_duration).spec;
+        match in_time(cluster, leases.replace(name, &PostParams::default(), &ours)).await? {
             Ok(lease) => break lease,
             // Another installer was faster: read the holder again.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
@@ -97,7 +115,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: &str) -> Result<Lo
     };
     let (stop, lost) = (CancellationToken::new(), CancellationToken::new());
     let renewal = tokio::spawn(renew(leases.clone(), lease, cluster.lock_duration, stop.clone(), lost.clone()));
-    Ok(Lock { leases, stop, lost, renewal })
+    Ok(Lock { leases, name, stop, lost, renewal })
 }
 
 /// Bounds a request for the lock by the run's deadline.
@@ -119,7 +137,7 @@ impl Lock {
         let preconditions =
             Preconditions { uid: lease.metadata.uid, resource_version: lease.metadata.resource_version };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
-        let _ = tokio::time::timeout(REQUEST, self.leases.delete(NAME, &params)).await;
+        let _ = tokio::time::timeout(REQUEST, self.leases.delete(self.name, &params)).await;
     }
 }
 
@@ -132,7 +150,7 @@ async fn renew(
     stop: CancellationToken,
     lost: CancellationToken,
 ) -> Option<Lease> {
-    let renewal = duration * 3 / 10;
+    let (name, renewal) = (lease.metadata.name.clone().unwrap_or_default(), duration * 3 / 10);
     let mut failures = Duration::ZERO;
     loop {
         tokio::select! {
@@ -142,14 +160,14 @@ async fn renew(
         if let Some(spec) = &mut lease.spec {
             spec.renew_time = Some(now());
         }
-        match tokio::time::timeout(REQUEST, leases.replace(NAME, &PostParams::default(), &lease)).await {
+        match tokio::time::timeout(REQUEST, leases.replace(&name, &PostParams::default(), &lease)).await {
             Ok(Ok(renewed)) => (lease, failures) = (renewed, Duration::ZERO),
             Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => break,
             // A lost answer leaves us with an old version, so that the next
             // renewal would be a conflict with ourselves.
             _ => {
                 failures += renewal;
-                match leases.get(NAME).await {
+                match leases.get(&name).await {
                     Ok(live) if is_same_holder(&live, &lease) => lease = live,
                     Ok(_) => break,
                     Err(_) if failures >= duration => break,
@@ -164,8 +182,13 @@ async fn renew(
 
 /// Watches another's lease: an error as soon as it is renewed, the lease when it
 /// was not renewed for its duration, nothing when it is gone.
-async fn wait_for_expiry(cluster: &Cluster, leases: &Api<Lease>, namespace: &str) -> Result<Option<Lease>, LockError> {
-    let mut changes = watch_object(leases.clone(), NAME);
+async fn wait_for_expiry(
+    cluster: &Cluster,
+    leases: &Api<Lease>,
+    namespace: &str,
+    name: &'static str,
+) -> Result<Option<Lease>, LockError> {
+    let mut changes = watch_object(leases.clone(), name);
     let mut first: Option<Lease> = None;
     let expiry = tokio::time::sleep(DURATION);
     tokio::pin!(expiry);
@@ -196,7 +219,7 @@ async fn wait_for_expiry(cluster: &Cluster, leases: &Api<Lease>, namespace: &str
             Some(Ok(None)) => return Ok(None),
             Some(Err(watcher::Error::InitialListFailed(source) | watcher::Error::WatchStartFailed(source))) => {
                 let namespace = namespace.to_owned();
-                return Err(LockError::Request { what: "watch", namespace, source: Box::new(source) });
+                return Err(LockError::Request { what: "watch", name, namespace, source: Box::new(source) });
             }
             Some(Err(_)) => {}
             None => return Ok(first),
@@ -218,9 +241,9 @@ fn is_same_holder(a: &Lease, b: &Lease) -> bool {
     a.metadata.uid == b.metadata.uid && holder(a) == holder(b)
 }
 
-fn new_lease(holder: &str, duration: Duration) -> Lease {
+fn new_lease(name: &str, holder: &str, duration: Duration) -> Lease {
     Lease {
-        metadata: ObjectMeta { name: Some(NAME.into()), ..ObjectMeta::default() },
+        metadata: ObjectMeta { name: Some(name.into()), ..ObjectMeta::default() },
         spec: Some(LeaseSpec {
             holder_identity: Some(holder.into()),
             lease_duration_seconds: Some(i32::try_from(duration.as_secs()).unwrap_or(i32::MAX)),

@@ -8,6 +8,7 @@ mod batch;
 mod down;
 mod ending;
 mod follow;
+mod recovery;
 mod webhook;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use bko_core::plan::Change;
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 
+pub(crate) use self::recovery::{recovery, replace_stuck_pods};
 use super::applied::Applied;
 use super::observe::Policies;
 use super::{Cluster, Event, RequestError, retry};

@@ -6,6 +6,7 @@
 pub(super) mod bundle;
 mod check;
 pub(crate) mod consents;
+mod current;
 mod derived;
 mod dns;
 pub(super) mod for_export;
@@ -34,6 +35,7 @@ use crate::cli::exit::Failure;
 use crate::cli::screen::TerminalArgs;
 use crate::cli::{Examples as _, Global, OutputArgs, block_on, report, session};
 use crate::cluster::{Cluster, Reporter, lock};
+pub use current::{Current, current, return_to};
 pub use image::bundled::{AirGap, show_flags};
 pub use init::{InitArgs, Installed};
 use view::Live;

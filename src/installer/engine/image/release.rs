@@ -75,13 +75,21 @@ impl Packing {
     /// Writes the executable of an archive to `out`.
     pub(super) fn unpack(self, file: impl Read, out: &mut impl Write) -> Result<(), ReleaseError> {
         match self {
-            Self::Gzip => extract(GzDecoder::new(file), out),
-            Self::Plain => extract(file, out),
+            Self::Gzip => unpack_release(file, VERSION, out),
+            Self::Plain => extract(file, VERSION, out),
         }
     }
 }
 
-fn extract(stream: impl Read, out: &mut impl Write) -> Result<(), ReleaseError> {
+/// Writes the executable of the `.tar.gz` archive of release `version` to `out`.
+///
+/// # Errors
+/// The archive is damaged, too large or of another release, or `out` cannot be written.
+pub fn unpack_release(file: impl Read, version: &str, out: &mut impl Write) -> Result<(), ReleaseError> {
+    extract(GzDecoder::new(file), version, out)
+}
+
+fn extract(stream: impl Read, version: &str, out: &mut impl Write) -> Result<(), ReleaseError> {
     let allowance = Allowance::new(LONGEST_HEADER);
     let mut archive = tar::Archive::new(allowance.meter(stream));
     let (mut left, mut is_found) = (LARGEST, false);
@@ -91,9 +99,9 @@ fn extract(stream: impl Read, out: &mut impl Write) -> Result<(), ReleaseError> 
         allowance.renew(entry.size());
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         match version_of(&path).filter(|_| entry.header().entry_type().is_file() && !is_found) {
-            Some(VERSION) if io::copy(&mut entry, out)? == entry.size() => is_found = true,
-            Some(VERSION) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-            Some(other) => return Err(ReleaseError::Version(printable::line(other, 40))),
+            Some(other) if other != version => return Err(ReleaseError::Version(printable::line(other, 40))),
+            Some(_) if io::copy(&mut entry, out)? == entry.size() => is_found = true,
+            Some(_) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             None => {}
         }
     }

@@ -18,12 +18,16 @@ const SHARED: [&str; 7] =
 /// Maps whose meaning changes with a further key.
 const CLOSED: [&str; 5] = ["selector", "podSelector", "namespaceSelector", "nodeSelector", "matchLabels"];
 
-pub(super) fn of(object: &Object, live: &Value, is_exported: bool) -> Option<Drift> {
+/// The installed fields that have other values in the live object.
+pub(super) fn changes(object: &Object, live: &Value) -> Vec<plan::FieldChange> {
     let mut installed = object.clone();
     first_use::leave_replicas_out(&mut installed);
-    let changes = plan::difference(live, &overlaid(("", ""), live, &installed.body));
+    plan::difference(live, &overlaid(("", ""), live, &installed.body))
+}
+
+pub(super) fn of(object: &Object, live: &Value, is_exported: bool) -> Option<Drift> {
     // Whatever applies an export may rewrite labels.
-    let paths = changes.into_iter().map(|change| change.path);
+    let paths = changes(object, live).into_iter().map(|change| change.path);
     let mut fields = Vec::from_iter(paths.filter(|path| !(is_exported && path.starts_with(".metadata."))));
     let more = fields.split_off(fields.len().min(FIELDS)).len();
     let writers = live["metadata"]["managedFields"].as_array().into_iter().flatten();

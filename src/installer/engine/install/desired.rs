@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bko_base::object::{Object, ObjectId};
 use bko_core::certificate::issue::{IssueError, LiveSecrets, materialise};
-use bko_core::certificate::{LiveSecret, secret_object};
+use bko_core::certificate::{CertificateSpec, LiveSecret, secret_object};
 use bko_core::manifest::{GeneratedSecret, Rendered};
 use bko_core::plan::{self, Desired, Record};
 use bko_core::preflight::secrets;
@@ -25,11 +25,22 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
     let places = declared.places().chain(secrets::places(rendered)).collect();
     let live = live_secrets(cluster, places).await?;
     missing(cluster, rendered, &live)?;
-    let objects = super::own_secrets::with_live_data(cluster, &rendered.objects).await?;
-    let mut desired = Desired { objects, ..Desired::default() };
-    for outcome in
-        materialise(&declared.certificates, &live, super::clock::now()).map_err(InstallError::Certificates)?
-    {
+    let mut objects = super::own_secrets::with_live_data(cluster, &rendered.objects).await?;
+    let mut desired = certificates(cluster, &declared.certificates, &live)?;
+    objects.append(&mut desired.objects);
+    objects.extend(generated_and_derived(cluster, &declared.generated, &live)?);
+    objects.iter_mut().for_each(|object| plan::drop_placeholders(&mut object.body));
+    Ok(Desired { objects, ..desired })
+}
+
+/// The Secrets of these certificates. A live certificate that fits its declaration is kept.
+pub(super) fn certificates(
+    cluster: &Cluster,
+    specs: &[CertificateSpec],
+    live: &LiveSecrets,
+) -> Result<Desired, InstallError> {
+    let mut desired = Desired::default();
+    for outcome in materialise(specs, live, super::clock::now()).map_err(InstallError::Certificates)? {
         for message in outcome.warnings {
             cluster.report(Event::Warning { message });
         }
@@ -40,8 +51,6 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
         }
         desired.objects.push(object);
     }
-    desired.objects.extend(generated_and_derived(cluster, &declared.generated, &live)?);
-    desired.objects.iter_mut().for_each(|object| plan::drop_placeholders(&mut object.body));
     Ok(desired)
 }
 

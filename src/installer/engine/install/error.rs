@@ -47,7 +47,7 @@ pub enum InstallError {
     /// Our image cannot be pushed; nothing was written.
     #[error(transparent)]
     Push(PushError),
-    /// A node cannot pull our image; the installation is as it was.
+    /// A node cannot pull an image; the installation is as it was.
     #[error("node \"{node}\" cannot pull image \"{image}\", so the installation was not changed: {why}")]
     Pull {
         /// The node that tried.
@@ -63,6 +63,15 @@ pub enum InstallError {
     /// Something is not ready.
     #[error(transparent)]
     Wait(WaitError),
+    /// All objects are ready, but a family finds that the installation cannot work.
+    #[error("all objects are ready, but {0}")]
+    Unusable(String),
+    /// A family cannot undo its own state.
+    #[error("{0:#}")]
+    Undo(anyhow::Error),
+    /// The run failed between its first change and its prune.
+    #[error(transparent)]
+    HalfApplied(Box<HalfApplied>),
     /// Something needs consent.
     #[error("{}", list_guards(.0))]
     NeedsConsent(Vec<(Option<ObjectId>, PruneGuard)>),
@@ -109,11 +118,62 @@ pub enum InstallError {
     Adopt(AdoptError),
 }
 
+/// A failure after the first change, and what was done about it.
+#[derive(Debug)]
+pub struct HalfApplied {
+    /// Why the run failed.
+    pub cause: InstallError,
+    /// The state that the installation is left in.
+    pub aftermath: Aftermath,
+    /// The workload that failed the run, if it was not ready before the run either.
+    pub unready_before: Option<ObjectId>,
+}
+
+impl std::fmt::Display for HalfApplied {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        std::fmt::Display::fmt(&self.cause, f)
+    }
+}
+
+impl std::error::Error for HalfApplied {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        std::error::Error::source(&self.cause)
+    }
+}
+
+/// The state that a failed run leaves the installation in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Aftermath {
+    /// The run's changes stay, because there is no revision to return to.
+    Stays,
+    /// The run's changes stay on request.
+    Kept {
+        /// The last good revision.
+        revision: u32,
+    },
+    /// The installation is back at the last good revision.
+    Returned {
+        /// The last good revision.
+        revision: u32,
+    },
+    /// The return did not finish.
+    ReturnFailed {
+        /// The last good revision.
+        revision: u32,
+        /// Whether Ctrl-C stopped it.
+        is_interrupted: bool,
+    },
+}
+
+impl InstallError {
+    /// Marks the error as one after the first change.
+    pub(super) fn half_applied(self) -> Self {
+        Self::HalfApplied(Box::new(HalfApplied { cause: self, aftermath: Aftermath::Stays, unready_before: None }))
+    }
+}
+
 fn list_guards(guards: &[(Option<ObjectId>, PruneGuard)]) -> String {
-    let lines = guards.iter().map(|(object, guard)| match object {
-        Some(object) => format!("\n  {object} {guard}"),
-        None => format!("\n  {guard}"),
-    });
+    let lines = guards.iter().map(|(object, guard)| format!("\n  {}", guard.sentence(object.as_ref())));
     format!("these deletions need confirmation:{}", lines.collect::<String>())
 }
 

@@ -37,7 +37,7 @@ pub(super) async fn find(cluster: &Cluster, record: &Record) -> Result<Vec<(Inve
             let (uid, live) = (object.metadata.uid.clone(), serde_json::to_value(object).unwrap_or_default());
             let component = component.to_owned();
             if !known(&id) {
-                found.push((InventoryEntry { id, uid, component, runlevel, digest: String::new() }, live));
+                found.push((InventoryEntry { id, uid, component, runlevel, digest: String::new(), added: None }, live));
             }
         }
     }

@@ -14,11 +14,13 @@ pub enum Failpoint {
     Apply(usize),
     /// When a level is ready; after the last one, before the outcome.
     Level(Runlevel),
+    /// When the return after a failure has recorded its intent.
+    Return,
 }
 
 /// Why a text is no stop point.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is not a stop point: expected intent, apply:N or level:rcN")]
+#[error("\"{0}\" is not a stop point: expected intent, apply:N, level:rcN or return")]
 pub struct ParseStopPoint(String);
 
 impl FromStr for Failpoint {
@@ -27,6 +29,7 @@ impl FromStr for Failpoint {
     fn from_str(s: &str) -> Result<Self, Self::Err> {
         let point = match s.split_once(':') {
             None if s == "intent" => Some(Self::Intent),
+            None if s == "return" => Some(Self::Return),
             Some(("apply", count)) => count.parse().ok().map(Self::Apply),
             Some(("level", name)) => Runlevel::ALL.into_iter().find(|l| l.to_string() == name).map(Self::Level),
             _ => None,
@@ -80,6 +83,7 @@ mod tests {
     #[test]
     fn stop_points_are_read_or_refused() {
         assert_eq!("intent".parse(), Ok(Failpoint::Intent));
+        assert_eq!("return".parse(), Ok(Failpoint::Return));
         assert_eq!("apply:3".parse(), Ok(Failpoint::Apply(3)));
         assert_eq!("level:rc4".parse(), Ok(Failpoint::Level(Runlevel::Rc4)));
         for text in ["", "intent:1", "apply", "apply:x", "level:rc5", "level:"] {

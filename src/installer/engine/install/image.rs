@@ -1,7 +1,7 @@
-//! Getting the image of our own pods to the nodes, before a run changes the installation.
+//! Getting images to the nodes, above all that of our own pods, before a run changes the installation.
 //!
 //! In: an installation, and where its image comes from. Out: events. IO: a registry, the tool of a local cluster,
-//! and one pod.
+//! and pods that pull.
 
 pub(crate) mod bundled;
 pub mod check;
@@ -9,6 +9,7 @@ pub(super) mod earlier;
 mod lacking;
 mod local;
 mod pins;
+pub(super) mod replacements;
 pub(super) mod trial;
 
 use std::time::Duration;

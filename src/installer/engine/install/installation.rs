@@ -33,6 +33,10 @@ pub struct Options {
     pub adopt: bool,
     /// Delete what needs consent.
     pub confirm_prune: bool,
+    /// After a failure, do not return to the last good revision.
+    pub keep_failed: bool,
+    /// The run is a step of a restore, which no return undoes.
+    pub is_restore: bool,
     /// Work and data that may be lost.
     pub scope: Scope,
     /// Only these components, unless empty.
@@ -45,7 +49,8 @@ pub struct Options {
     pub executables: Executables,
     /// Images to copy before the first write.
     pub bundle: Option<Arc<BundledImages>>,
-    /// Objects that their level does not wait for, because the caller does once the lock is free.
+    /// Objects that their level does not wait for, because the caller does once the lock is free, or because they were
+    /// broken before the run that is undone.
     pub awaited_later: BTreeSet<ObjectId>,
     /// Where to cut the run off, for tests of what follows.
     pub stop_after: Option<Failpoint>,

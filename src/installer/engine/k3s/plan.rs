@@ -9,11 +9,10 @@ use super::config::{Config, KUBELET_DEFAULTS};
 use super::files::{Files, HEADER};
 use super::installer::VERSION;
 use super::memory::Memory;
-use super::{programs, sysctls};
+use super::{programs, sysctls, upgrade_timer};
 
 /// The name must not begin with `k3s`: k3s's uninstaller takes such a service for a second k3s, and stops.
 pub(crate) const TIMER: &str = "bko-restart-k3s.timer";
-const RESTART_SERVICE: &str = "bko-restart-k3s.service";
 
 /// Unused images must go before caches are pruned, which begins when 75% of the disk is used.
 const IMAGE_THRESHOLDS: &str = "imageGCHighThresholdPercent: 65\nimageGCLowThresholdPercent: 55\n";
@@ -77,6 +76,7 @@ impl Plan {
         let needs_restart = plan.has_changes() || plan.files.iter().any(is_unread);
         plan.set_sysctls(files)?;
         plan.schedule_restarts(files, config).await?;
+        plan.schedule_upgrades(files, config).await?;
 
         let version = programs::minor_version().await;
         if let Some(minor) = version.filter(|minor| *minor < 32) {
@@ -209,15 +209,41 @@ impl Plan {
              [Service]\nType=oneshot\nExecStart=systemctl try-restart {}.service\n",
             config.service
         );
-        let service = self.file(files, format!("/etc/systemd/system/{RESTART_SERVICE}"), &unit)?;
-        let timer = self.file(files, format!("/etc/systemd/system/{TIMER}"), TIMER_UNIT)?;
+        self.timer(files, TIMER, TIMER_UNIT, &unit, "restart k3s once a month to renew its certificates").await
+    }
+
+    async fn schedule_upgrades(&mut self, files: &Files, config: &Config) -> Result<(), Failure> {
+        if config.is_agent {
+            return Ok(());
+        }
+        let Some(unit) = upgrade_timer::service(files, &std::env::current_exe()?, &config.service) else {
+            let note = "this run sets up no timer for unattended upgrades, since the executable's path is unusual or \
+                        others than root can change it; install it in /usr/local/bin";
+            self.notes.push(note.to_owned());
+            return Ok(());
+        };
+        let task = "run `bko-install cluster upgrade --unattended` at boot and every 15 minutes";
+        self.timer(files, upgrade_timer::NAME, upgrade_timer::UNIT, &unit, task).await
+    }
+
+    /// Plans a timer and the service of the same name. Without systemd, `task` is left to cron.
+    async fn timer(
+        &mut self,
+        files: &Files,
+        name: &str,
+        timer: &str,
+        service: &str,
+        task: &str,
+    ) -> Result<(), Failure> {
+        let path = format!("/etc/systemd/system/{name}");
+        let service = self.file(files, path.replace(".timer", ".service"), service)?;
+        let timer = self.file(files, path, timer)?;
         let is_written = service == Action::Write || timer == Action::Write;
         if !files.has_systemd() {
-            let step = "let cron restart k3s once a month to renew its certificates, since systemd does not run here";
-            self.next.push(step.to_owned());
-        } else if timer != Action::Keep && (is_written || !programs::is_enabled_and_active(TIMER).await) {
+            self.next.push(format!("let cron {task}, since systemd does not run here"));
+        } else if timer != Action::Keep && (is_written || !programs::is_enabled_and_active(name).await) {
             // `enable` also makes systemd read its units again.
-            self.systemctl.push(format!("enable --now {TIMER}"));
+            self.systemctl.push(format!("enable --now {name}"));
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ pub(super) fn tests() -> Vec<Test<Cluster>> {
     ]
 }
 
-fn whole(url: &str) -> Result<bko_api_store::Database> {
+pub(super) fn whole(url: &str) -> Result<bko_api_store::Database> {
     Ok(bko_api_store::Database::of(|key| (key == "url").then(|| url.to_owned()))?)
 }
 

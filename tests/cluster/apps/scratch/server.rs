@@ -102,8 +102,13 @@ impl Scratch {
     /// The error is its termination message.
     pub(crate) async fn prove(&self, closed: SocketAddr) -> Result<()> {
         let (open, begin) = (vec![self.address(0)?], vec![self.address(1)?]);
-        let order =
-            Prove { open, closed: vec![("the witness".into(), closed)], begin, patience_seconds: 2, gate: None };
+        let order = Prove {
+            open,
+            closed: vec![("the witness".into(), closed)],
+            begin,
+            patience_seconds: 2,
+            ..Prove::default()
+        };
         let output = in_time("the proof", self.step(rehearsal_agent::PROVE, &json!(order))?.output()).await??;
         ensure!(output.status.success(), "{}", Failure::decode(&std::fs::read_to_string(self.folder.join("pod"))?));
         Ok(())

@@ -156,14 +156,14 @@ pub(crate) async fn a_broken_stateful_set_is_mended_and_its_stuck_pod_named(
 }
 
 /// A definition whose version and schema a test chooses.
-fn definition(group: &str, versions: &str) -> String {
+pub(super) fn definition(group: &str, versions: &str) -> String {
     format!(
         "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nmetadata: {{name: things.{group}}}\nspec:\n  \
          group: {group}\n  scope: Namespaced\n  names: {{kind: Thing, plural: things}}\n  versions:\n{versions}"
     )
 }
 
-fn version(name: &str, storage: bool, fields: &str) -> String {
+pub(super) fn version(name: &str, storage: bool, fields: &str) -> String {
     format!(
         "  - name: {name}\n    served: true\n    storage: {storage}\n    schema: {{openAPIV3Schema: {{type: object, \
          properties: {{spec: {{type: object, properties: {{{fields}}}}}}}}}}}\n"

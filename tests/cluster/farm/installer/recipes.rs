@@ -40,6 +40,7 @@ pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(
     let status = farm.found("status", &[]).await?.out;
     ensure!(status.contains("installed from an export") && status.contains("drift: 1 object"), "{status}");
     farm.found("history", &[]).await?.expect(4).says("an export is installed");
+    farm.found("upgrade", &["--yes"]).await?.expect(5).says("run `bko-install export` with the new executable");
 
     // As an export of the release 6ca6f3f is.
     farm.kubectl(&["-n", operator, "delete", "configmap", "bko-install-export"]).await?.expect(0);
@@ -104,6 +105,7 @@ pub(crate) async fn commands_follow_the_later_of_the_record_and_an_export(cluste
     for verb in ["rollback", "uninstall"] {
         farm.found(verb, &["--dry-run"]).await?.expect(5).says("an export was applied after the last run");
     }
+    farm.found("upgrade", &["--check"]).await?.expect(5).says("its repository decides which version runs");
 
     farm.bare("init", &[]).await?.expect(0);
     assert_eq!(farm.record().await?.context("no record")?["overrides"]["server.replicas"], 3);

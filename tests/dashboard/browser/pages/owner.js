@@ -63,8 +63,7 @@ export default (tour) => ({
     const { console, olga, visit, send } = tour();
     await visit(`${APP}/update`, "No tag has moved");
     await ask("move tag", { image });
-    await visit(`${APP}/update/backups/none`, "no data to back up", "Continue");
-    await visit(`${APP}/update/confirm`, "Moved", "What will happen");
+    await visit(`${APP}/update`, "Moved", "What will happen");
     await send(`${APP}/update`, "Update the images");
     await olga.sees("is live");
     await visit(`${APP}/update`, "No tag has moved", "Undo the last update");

@@ -23,18 +23,18 @@ const ROOM: &str = r#"set +e; exec 2>&1
     done
     ps -eo rss=,comm= --sort=-rss | head -n 25; true"#;
 
-pub(super) struct Phases<'a> {
+pub(crate) struct Phases<'a> {
     world: &'a World,
     failures: RefCell<Vec<Result<()>>>,
 }
 
 impl<'a> Phases<'a> {
-    pub(super) fn new(world: &'a World) -> Self {
+    pub(crate) fn new(world: &'a World) -> Self {
         Self { world, failures: RefCell::default() }
     }
 
     /// Runs a phase that the later ones need. With `BKO_HOLD`, a person may repair its failure, and the story goes on.
-    pub(super) async fn needed(&self, what: &str, work: impl Future<Output = Result<()>>) -> Result<()> {
+    pub(crate) async fn needed(&self, what: &str, work: impl Future<Output = Result<()>>) -> Result<()> {
         let outcome = self.run(what, work).await;
         if outcome.is_ok() || std::env::var_os("BKO_HOLD").is_none() {
             return outcome;
@@ -48,13 +48,13 @@ impl<'a> Phases<'a> {
     }
 
     /// Runs a phase whose failure is reported at the end.
-    pub(super) async fn optional(&self, what: &str, work: impl Future<Output = Result<()>>) {
+    pub(crate) async fn optional(&self, what: &str, work: impl Future<Output = Result<()>>) {
         let outcome = self.run(what, work).await;
         self.failures.borrow_mut().push(outcome);
     }
 
     /// Fails with the failure of every phase.
-    pub(super) fn end(self, outcome: Result<()>) -> Result<()> {
+    pub(crate) fn end(self, outcome: Result<()>) -> Result<()> {
         all(self.failures.into_inner().into_iter().chain([outcome]))
     }
 

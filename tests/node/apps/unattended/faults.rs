@@ -1,4 +1,4 @@
-//! With the default settings, sixteen faults each produce one notification, and a dead controller a missed heartbeat.
+//! With the default settings, seventeen faults each produce one notification, and a dead controller a missed heartbeat.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(crate) async fn story(node: Arc<Node>) -> Result<()> {
             dead,
             world.stage("twelve faults beside the traffic", plant(world, &server.hook, &first)).await,
             traffic.stop_without_failures(world).await,
-            world.stage("four more faults", plant(world, &server.hook, &second)).await,
+            world.stage("five more faults", plant(world, &server.hook, &second)).await,
             world.stage("the heartbeat is withheld", is_withheld(world, &monitor)).await,
             one_message_each(&server.hook, &[first, second].concat()),
         ])
@@ -158,8 +158,7 @@ fn beside_traffic(gitea_port: u16, drain: &str) -> Vec<Fault> {
 
 /// These would disturb the traffic, or the faults above.
 fn outages() -> Vec<Fault> {
-    let agent = "kubectl -n bko-apps-nodes set image daemonset/bko-apps-nodes '*=busybox:missing'
-        kubectl -n bko-apps-nodes delete pods --all";
+    let edit = "kubectl -n bko-apps-nodes set image daemonset/bko-apps-nodes '*=busybox:missing'";
     let fill = format!(
         "cd {}; read -r size free < <(df -B1 --output=size,avail . | tail -n 1)
         fallocate -l $((free - size * 17 / 100)) filler",
@@ -168,7 +167,8 @@ fn outages() -> Vec<Fault> {
     vec![
         ("workload bko-edge is down", stop("bko-apps-edge", "deployment/bko-edge")),
         ("workload registry is down", stop("bko-apps", "deployment/registry")),
-        ("workload bko-apps-nodes is down", agent.into()),
+        ("Objects of the platform differ", edit.into()),
+        ("workload bko-apps-nodes is down", "kubectl -n bko-apps-nodes delete pods --all".into()),
         ("The disk of the node", fill),
     ]
 }

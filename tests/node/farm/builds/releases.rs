@@ -159,7 +159,6 @@ async fn go_back(user: &User, pages: &[String], data: &Data<'_>, [first, images]
     })
     .await?;
     user.builds_from_the_cache("earlier").await?;
-    data.revert_database().await?;
     data.is_whole("earlier").await?;
     if let [package, app] = pages {
         // The earlier servers work with what the later ones have written.

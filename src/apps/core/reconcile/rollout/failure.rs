@@ -47,7 +47,10 @@ pub(super) fn fail<T>(pass: &mut Pass<'_>, release: &Release, Finding { problem,
     let mut hint = hint.or_else(|| ended.map(|pod| hints::of_exit(pod, &log)));
     let has_command_ended = pass.status.target_release == Some(release.spec.number);
     let is_cut_short = problem.reason == "ReleaseCommandFailed" || (problem.reason == CANCELLED && !has_command_ended);
-    let way_back = if is_cut_short {
+    let way_back = if release.is_update() {
+        // The update says whether its data returns, and otherwise how it can.
+        None
+    } else if is_cut_short {
         restore_points::way_back(pass, release)
     } else {
         restore_points::way_back_from_image(release)

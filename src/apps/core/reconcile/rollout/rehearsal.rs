@@ -24,7 +24,7 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Step<Option<Sta
     if !rehearsals::is_needed(release) || has_begun || pass.status.rehearsal.as_ref().is_some_and(clears) {
         return Ok(None);
     }
-    if !release.spec.bindings.iter().any(rehearsals::is_database) {
+    if !rehearsals::is_of_update(release) && !release.spec.bindings.iter().any(rehearsals::is_database) {
         let message = "the release cannot be rehearsed, because no database is attached".into();
         let hint = Some(format!("attach a database, or skip the rehearsal with {SKIP}"));
         let reason = REHEARSAL_FAILED.into();

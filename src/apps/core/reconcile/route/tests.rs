@@ -26,6 +26,7 @@ mod promotion;
 mod pull;
 mod rehearsal_request;
 mod rehearsals;
+mod rehearsed_updates;
 mod requests;
 mod restore_points;
 mod restored;
@@ -38,6 +39,7 @@ mod sleep;
 mod source_file;
 mod start_order;
 mod stopped_writers;
+mod updates;
 mod volumes;
 mod watch;
 mod writes;
@@ -71,6 +73,8 @@ struct World {
     ports: crate::public_ports::Offer,
     /// A plan that asks about an image then fails the test.
     is_registry_slow: bool,
+    /// Whether there may be several Volumes and claims. Otherwise each replaces the one before it.
+    keeps_all_volumes: bool,
     /// The reasons of the Warning Events so far.
     warnings: Vec<String>,
 }
@@ -233,9 +237,9 @@ impl World {
         self.version += 1;
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
         if object["kind"] == "Volume" {
-            self.observed.volumes = vec![Arc::new(bko_base::json::from_value(&object).unwrap())];
+            put_among(&mut self.observed.volumes, &object, self.keeps_all_volumes);
         } else if object["kind"] == "PersistentVolumeClaim" {
-            self.observed.claims = vec![Arc::new(bko_base::json::from_value(&object).unwrap())];
+            put_among(&mut self.observed.claims, &object, self.keeps_all_volumes);
         } else if !self.observed.absorb(&object) {
             self.list(&object).push(Arc::new(object));
         }
@@ -311,6 +315,20 @@ impl World {
         let mut ingress = self.routed("Ingress");
         ingress["metadata"]["annotations"][annotation::SLEEP] = json!(state);
         self.put(ingress);
+    }
+}
+
+/// Replaces the object of the same name, or else adds this one.
+fn put_among<K: kube_core::Resource + serde::de::DeserializeOwned>(
+    all: &mut Vec<Arc<K>>,
+    object: &Value,
+    keeps_others: bool,
+) {
+    let new: K = bko_base::json::from_value(object).unwrap();
+    all.retain(|_| keeps_others);
+    match all.iter().position(|old| old.meta().name == new.meta().name) {
+        Some(at) => all[at] = Arc::new(new),
+        None => all.push(Arc::new(new)),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! In: a Rehearsal. Out: an [`Observed`] with only what the current step needs. IO: reads from the API server.
 
-use bko_apps_core::api::{App, Postgres, Redis, Rehearsal, RehearsalStep, Release, label};
+use bko_apps_core::api::{App, MariaDb, Postgres, Redis, Rehearsal, RehearsalStep, Release, Volume, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_data_core::rehearsal::{Log, Observed};
 use bko_runtime::requests::{Error, path};
@@ -48,6 +48,9 @@ pub(super) async fn observe(context: &Context, slots: &Slots, own: &Rehearsal) -
             other => other?,
         }
     }
+    if own.spec.update {
+        observed.volumes = requests.of::<Volume>(namespace).list("").await?;
+    }
     if step == Some(RehearsalStep::Clear) {
         return Ok(observed);
     }
@@ -58,13 +61,18 @@ pub(super) async fn observe(context: &Context, slots: &Slots, own: &Rehearsal) -
     if step <= Some(RehearsalStep::Restore) {
         observed.stores = requests.of::<Redis>(namespace).list("").await?;
         observed.databases = requests.of::<Postgres>(namespace).list("").await?;
+        if own.spec.update {
+            observed.mariadbs = requests.of::<MariaDb>(namespace).list("").await?;
+        }
         for database in &observed.databases {
             let source = copies::source(context, database).await?;
             observed.sources.extend(database.metadata.name.clone().zip(source));
         }
     }
-    if Observed::needs_services(step) {
+    if Observed::needs_services(step) || own.spec.update {
         observed.project.app = requests.of::<App>(namespace).get(&own.spec.app).await?;
+    }
+    if Observed::needs_services(step) {
         for (namespace, labels) in [(namespace, ""), (Some(NAMESPACE), ""), (Some("kube-system"), "k8s-app=kube-dns")] {
             let found: Vec<Service> = requests.of::<Service>(namespace).list(labels).await?;
             observed.services.extend(found);

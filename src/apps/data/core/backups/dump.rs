@@ -30,7 +30,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use self::copy::Source;
 pub(crate) use self::deletion::let_go;
 pub use self::jobs::{DATABASE, Jobs};
-pub(crate) use self::load::{DatabaseToCopy, Load};
+pub(crate) use self::load::{DatabaseToCopy, Load, load_mariadb, mariadb_disk_gibibytes};
 pub use self::log::{LOG, has_failed as has_log_failed, trouble as log_trouble};
 use self::method::{Dump, DumpPass};
 pub use self::streamer::{LOG_OF, ROLE, Streamers};

@@ -4,14 +4,14 @@
 //! files that point to the scratch servers, and an init container that verifies its isolation. IO: none.
 
 use bko_apps_core::api::RehearsalStep;
-use bko_apps_core::render::rehearsal::{detach, expand_settings};
+use bko_apps_core::render::rehearsal::{attach_copies, detach, expand_settings};
 use bko_workload::parts::{strings, variable};
 use k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVar, PodSpec, SecretEnvSource};
 
-use super::isolation;
 use super::planner::{Planner, RehearsedRelease, StepResult, fail, is_database};
 use super::server_pods::small_container;
 use super::servers::{self, Server};
+use super::{isolation, update};
 use crate::jobs::pod::order_variable;
 use crate::rehearsal_agent::{Gate, HOLD, Hold, ORDER, PROVE, Prove, Stage};
 
@@ -70,8 +70,12 @@ pub(super) fn start(
     };
     // The last Secret wins, so the container never sees the credentials of the real add-ons.
     let secret_ref = Some(SecretEnvSource { name: planner.name(which.name()), optional: None });
-    app.env_from.get_or_insert_default().push(EnvFromSource { secret_ref, ..EnvFromSource::default() });
+    // A stock image must not find variables that it lacks in production.
+    if app.env_from.is_some() || !planner.is_update() {
+        app.env_from.get_or_insert_default().push(EnvFromSource { secret_ref, ..EnvFromSource::default() });
+    }
     app.env.get_or_insert_default().push(variable("SHPYRD_REHEARSAL", planner.rehearsal.spec.number));
+    let resources = app.resources.clone();
 
     // The databases watch the locks of the new release command, and a sidecar reports its exit to them.
     let databases = Vec::from_iter(servers.iter().filter(|server| is_database(server.kind)).map(Server::control));
@@ -84,21 +88,30 @@ pub(super) fn start(
     }
 
     let open = servers.iter().map(Server::control).collect();
-    let order = Prove {
+    let mut order = Prove {
         open,
         closed: isolation::closed(planner, &servers),
         begin: watchers,
         gate: gate.map(|until| Gate { servers: databases, until }),
         ..Prove::default()
     };
+    if planner.is_update() {
+        update::connect(planner, &servers, &mut pod, &mut order)?;
+    }
     let mut isolation_check = agent_container(planner, PROVE, order_variable(ORDER, &order));
     // An init container with the app's resources adds nothing to the pod's share of the quota.
-    isolation_check.resources = app.resources.clone().or(isolation_check.resources);
-    init_containers.push(isolation_check);
+    isolation_check.resources = resources.or(isolation_check.resources);
+    pod.init_containers.get_or_insert_default().push(isolation_check);
+    if planner.is_update() {
+        // The containers that prepare the volumes run in the app's image, and so come after the isolation check.
+        attach_copies(&mut pod, &which.release.spec, planner.config, &|name| update::copy_name(planner, name));
+    }
 
     let longest_wait = match gate {
         Some(Stage::Surveyed) => planner.step_timeout(RehearsalStep::Restore),
         Some(Stage::Compared) => planner.step_timeout(RehearsalStep::Migrate),
+        // A process may start before the release command, and runs to the end.
+        None if planner.is_update() => planner.step_timeout(RehearsalStep::Migrate),
         None => 0,
     };
     planner.ensure_job(part, pod, longest_wait + planner.step_timeout(step), None);
@@ -106,7 +119,7 @@ pub(super) fn start(
 }
 
 /// A container that runs one step of `bko-install app-agent`.
-fn agent_container(planner: &Planner<'_>, step: &str, order: EnvVar) -> Container {
+pub(super) fn agent_container(planner: &Planner<'_>, step: &str, order: EnvVar) -> Container {
     // No process type can start with a digit, so the name cannot collide with the app's container.
     let container = small_container(&format!("0-{step}"), &planner.config.image, 64);
     Container { args: Some(strings(&["app-agent", "rehearse", step])), env: Some(vec![order]), ..container }

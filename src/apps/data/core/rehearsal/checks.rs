@@ -182,7 +182,7 @@ fn judge<'a>(planner: &Planner<'a>, check: &Check<'_>, timeout: i64) -> StepResu
 }
 
 /// A remark with the HTTP status of a failed health check. The rest of the kubelet's Event may quote the app's data.
-fn probe_status(planner: &Planner<'_>, pod: &Pod) -> Option<String> {
+pub(super) fn probe_status(planner: &Planner<'_>, pod: &Pod) -> Option<String> {
     let own = planner.observed.warnings.iter().filter(|event| event.involved_object.uid == pod.metadata.uid);
     let mut codes = own.filter_map(|event| event.message.as_ref()?.split_once("HTTP probe failed with statuscode: "));
     let code = codes.find_map(|(_, rest)| rest.get(..3)?.parse::<u16>().ok())?;

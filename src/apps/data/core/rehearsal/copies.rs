@@ -3,19 +3,22 @@
 //! In: the databases with their backups, the app's releases, and the restore Jobs. Out: a request for a backup where
 //! the newest dump predates the last migration, and a Job that restores each dump into its scratch server. IO: none.
 
-use bko_apps_core::api::{DatabaseReport, Postgres, RehearsalStep, Release, ReleasePhase, annotation};
+use bko_apps_core::api::{DatabaseReport, MariaDb, RehearsalStep, Release, ReleasePhase, Volume, annotation};
+use bko_apps_core::backup_source::{BackupSource, Details};
 use bko_apps_core::bindings::AddonKind;
+use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::validate::RELEASE;
 use bko_base::json;
 use bko_base::write::Write;
+use bko_workload::fields::MetadataExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::log_tail;
 use super::planner::{Planner, StepResult, StepState, fail, is_database, no_copy};
 use super::servers::{self, Readiness, Server};
-use crate::backups::dump::{DatabaseToCopy, Load};
+use super::{log_tail, update};
+use crate::backups::dump::{DatabaseToCopy, Load, load_mariadb};
 use crate::dump::{self, PROVED};
 use crate::jobs::state::ObservedJob;
 use crate::jobs::{self, Progress};
@@ -34,15 +37,21 @@ pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let mut progress = None;
     for name in planner.databases() {
         let (to_copy, _) = planner.database_to_copy(name)?;
-        if to_copy.source.is_none() && !ensure_dump(planner, name, to_copy.database)? {
+        let since = last_migration(planner);
+        if to_copy.source.is_none() && !ensure_backup(planner, &BackupSource::from(to_copy.database), since)? {
             progress = Some(format!("backing up the database {name} first"));
         }
     }
+    Ok(await_earlier_pods(planner, progress))
+}
+
+/// The state of the step `Backup`, given the `progress` of its backups.
+pub(super) fn await_earlier_pods(planner: &Planner<'_>, mut progress: Option<String>) -> StepState {
     let may_wait = planner.age(planner.status.step_since.as_ref()) <= planner.step_timeout(RehearsalStep::Clear);
     if planner.observed.has_earlier_pods && may_wait {
         progress.get_or_insert_with(|| "waiting for the previous rehearsal's pods to stop".into());
     }
-    Ok(progress.map_or(StepState::Done, StepState::Waiting))
+    progress.map_or(StepState::Done, StepState::Waiting)
 }
 
 /// Whether two releases have the same image and release command.
@@ -75,41 +84,66 @@ fn last_migration(planner: &Planner<'_>) -> Option<Timestamp> {
     since.or(planner.status.started_at.as_ref().map(|time| time.0))
 }
 
-/// Returns whether a database has a dump to restore, and requests a backup if none was taken since the last migration.
-/// If that backup fails, an older dump is accepted.
-fn ensure_dump(planner: &mut Planner<'_>, name: &str, database: &Postgres) -> StepResult<bool> {
-    let (status, request) = (database.status.clone().unwrap_or_default(), format!("rehearsal {}", planner.uid()));
-    let newest = status.last_good_backup.as_ref().map(|time| time.0);
-    if newest.is_some() && newest >= last_migration(planner) {
+/// Returns whether data has a backup to restore, and requests one if none was taken `since` that time. If that backup
+/// fails, an older one is accepted.
+pub(super) fn ensure_backup(
+    planner: &mut Planner<'_>,
+    data: &BackupSource,
+    since: Option<Timestamp>,
+) -> StepResult<bool> {
+    let (backups, request) = (&data.data.backups, format!("rehearsal {}", planner.uid()));
+    let newest = data.data.last_good_backup.as_ref().map(|time| time.0);
+    if newest.is_some() && newest >= since {
         return Ok(true);
     }
-    let why = match status.backups.iter().find(|backup| backup.request.as_ref() == Some(&request)) {
+    let (name, noun) = (data.name(), noun(data));
+    let why = match backups.iter().find(|backup| backup.request.as_ref() == Some(&request)) {
         Some(answer) if answer.phase == PROVED => return Ok(true),
         Some(answer) if answer.ended_at.is_none() => return Ok(false),
         Some(answer) => format!("the backup {} is {}", answer.name, answer.phase.to_lowercase()),
-        None if status.addon.phase.as_deref() != Some("Ready") => "the database is not ready".into(),
+        None if !matches!(data.phase.as_deref(), Some("Ready" | "Bound")) => format!("the {noun} is not ready"),
         None => {
             // Somebody else's pending request must not be overwritten, and a running backup may be enough.
-            let asked = database.metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
-            let is_open = asked.is_some() && asked != status.observed_backup_request.as_ref();
-            if !is_open && status.backups.first().is_none_or(|backup| backup.ended_at.is_some()) {
-                planner.plan.backups.push((database.metadata.clone(), request));
+            if data.unanswered_request().is_none() && backups.first().is_none_or(|backup| backup.ended_at.is_some()) {
+                request_backup(planner, data, request)?;
             }
             return Ok(false);
         }
     };
-    let message = format!("the database {name} has no verified backup to copy: {why}");
-    let hint = format!("run `bko-install app pg backups {name}` for details");
+    let message = format!("the {noun} {name} has no verified backup to copy: {why}");
+    let hint = format!("run `bko-install app {} backups {name}` for details", data.kind.verb());
     newest.map(|_| true).ok_or_else(|| fail("NoCopy", &message, Some(&hint)))
+}
+
+/// What messages call a database or a volume.
+pub(super) fn noun(data: &BackupSource) -> &'static str {
+    if data.kind.is_database() { "database" } else { "volume" }
+}
+
+fn request_backup(planner: &mut Planner<'_>, data: &BackupSource, request: String) -> StepResult {
+    let mut metadata = data.metadata.clone();
+    metadata.set_annotation(annotation::BACKUP_AT, &request);
+    match &data.details {
+        Details::Volume(volume) => {
+            planner.plan.writes.push(Write::update(&Volume { metadata, ..Volume::clone(volume) }))
+        }
+        _ if data.kind == DataKind::MariaDb => {
+            let database = MariaDb { metadata, ..planner.mariadb(data.name())?.clone() };
+            planner.plan.writes.push(Write::update(&database));
+        }
+        _ => planner.plan.backups.push((data.metadata.clone(), request)),
+    }
+    Ok(())
 }
 
 /// Waits until the temporary servers that replace the app's add-ons are ready, and each database's dump is restored.
 pub(super) fn restore(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let mut progress = None;
     for (kind, name) in planner.addons() {
-        let needs_dump = is_database(kind) && !is_restored(planner, name);
+        let has_dump = if planner.is_update() { update::has_dump(planner, kind, name) } else { is_database(kind) };
+        let needs_dump = has_dump && !is_restored(planner, &report_name(kind, name));
         match servers::find(planner, kind, name)? {
-            Readiness::Starting(waiting) if needs_dump => {
+            Readiness::Starting(waiting) if needs_dump && is_database(kind) => {
                 progress = restore_early(planner, kind, name)?.or(progress).or(Some(waiting));
             }
             Readiness::Starting(waiting) => progress = progress.or(Some(waiting)),
@@ -118,6 +152,11 @@ pub(super) fn restore(planner: &mut Planner<'_>) -> StepResult<StepState> {
         }
     }
     Ok(progress.map_or(StepState::Done, StepState::Waiting))
+}
+
+/// The name of a database in the report. A MariaDB may have the name of a PostgreSQL database.
+pub(crate) fn report_name(kind: AddonKind, name: &str) -> String {
+    if is_database(kind) { name.into() } else { format!("{name} ({kind})") }
 }
 
 /// Whether the report has the finished copy of a database.
@@ -147,8 +186,12 @@ pub(super) fn restore_job<'a>(planner: &Planner<'a>, name: &'a str) -> Option<Ob
 /// Advances the restore into one server. Returns its progress, or `None` once the finished copy is in the report.
 fn restore_dump<'a>(planner: &mut Planner<'a>, server: &Server<'a>) -> StepResult<Option<String>> {
     let name = server.name;
-    let (to_copy, mut pass) = planner.database_to_copy(name)?;
-    let outcome = to_copy.load(&mut pass, &planner.observed.loads, server.url(planner), servers::have_gates(planner));
+    let (mut pass, jobs, url) = (planner.addon_pass(server.kind, name), &planner.observed.loads, server.url(planner));
+    let outcome = if is_database(server.kind) {
+        planner.database_to_copy(name)?.0.load(&mut pass, jobs, url, servers::have_gates(planner))
+    } else {
+        load_mariadb(planner.mariadb(name)?, &mut pass, jobs, url)
+    };
     for write in pass.plan.writes {
         // The Job is an ordinary restore, which still needs the priority and the deadline of a rehearsal.
         if let Write::Create(object) = &write
@@ -166,7 +209,8 @@ fn restore_dump<'a>(planner: &mut Planner<'a>, server: &Server<'a>) -> StepResul
         Load::Running(_) => Ok(Some(format!("restoring the backup of {name} into a temporary server"))),
         Load::Done(backup) => {
             let taken_at = dump::begun(&backup).map(Time);
-            let copy = DatabaseReport { name: name.into(), taken_at, backup: Some(backup), findings: None };
+            let copy =
+                DatabaseReport { name: report_name(server.kind, name), taken_at, backup: Some(backup), findings: None };
             planner.status.report.databases.push(copy);
             Ok(None)
         }

@@ -26,7 +26,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, waiting: RehearsalStep) {
     // Findings never fail a rehearsal, so the checks are certain to follow. Their pods disturb no lock time any more.
     let has_migrated = planner.status.report.migration.as_ref().is_some_and(|run| run.exit_code == Some(0));
     match waiting {
-        _ if !servers::have_gates(planner) => {}
+        _ if planner.is_update() || !servers::have_gates(planner) => {}
         RehearsalStep::Restore => plan_command(planner),
         RehearsalStep::Migrate if has_migrated => attempt(planner, checks::start_early),
         _ => {}

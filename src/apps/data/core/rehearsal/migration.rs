@@ -50,7 +50,14 @@ pub(super) fn follow(planner: &mut Planner<'_>) -> StepResult<StepState> {
             copy.findings = found.or(copy.findings.take());
         }
     }
-    if planner.status.report.databases.iter().any(|copy| copy.findings.is_none()) {
+    let watched = planner.databases();
+    if planner
+        .status
+        .report
+        .databases
+        .iter()
+        .any(|copy| copy.findings.is_none() && watched.contains(&copy.name.as_str()))
+    {
         return Ok(StepState::Waiting("comparing the data before and after the release command".into()));
     }
     judge_findings(planner);
@@ -72,11 +79,11 @@ fn judge_findings(planner: &mut Planner<'_>) {
     if let Some((failure, cause)) = report.objections.first_mut().zip(cause) {
         *failure = objection(&failure.reason, &format!("{}; {cause}", failure.message), true);
     }
-    report.objections.extend(limits::objections(
-        &planner.rehearsal.spec.settings,
-        &report.databases,
-        planner.live.is_some(),
-    ));
+    // The limits are for a team's own migrations, so an update has them only if the app asks for rehearsals.
+    let spec = &planner.rehearsal.spec;
+    if !spec.update || spec.settings.enabled {
+        report.objections.extend(limits::objections(&spec.settings, &report.databases, planner.live.is_some()));
+    }
 }
 
 /// Records the release command's result once it has exited or timed out, with an objection unless it succeeded.

@@ -21,6 +21,13 @@ use crate::names::MANAGED_BY;
 
 /// How long Kubernetes keeps a finished Job, in case no controller deletes it.
 const TTL_SECONDS: i32 = 1800;
+/// How long it keeps that of an update, whose counts of files and single runs are read again until the end.
+const UPDATE_TTL_SECONDS: i32 = 5 * 3600;
+
+/// The DNS settings of a pod that asks only this server.
+pub(super) fn dns_config(address: String) -> PodDNSConfig {
+    PodDNSConfig { nameservers: Some(vec![address]), ..PodDNSConfig::default() }
+}
 
 impl<'a> Planner<'a> {
     /// The full name of one of the rehearsal's Jobs or Secrets.
@@ -35,7 +42,7 @@ impl<'a> Planner<'a> {
     }
 
     /// The metadata of an object that Kubernetes deletes with the Rehearsal.
-    fn metadata(&self, part: &str) -> ObjectMeta {
+    pub(super) fn metadata(&self, part: &str) -> ObjectMeta {
         let mut owner = owner::reference(API_VERSION, "Rehearsal", self.rehearsal.metadata.name(), self.uid());
         owner.controller = Some(true);
         let named = parts::metadata(self.namespace(), &self.name(part), &[]);
@@ -58,12 +65,12 @@ impl<'a> Planner<'a> {
         job.metadata.set_label(label::REHEARSAL, &self.rehearsal.spec.number.to_string());
         let spec = job.spec.get_or_insert_default();
         spec.active_deadline_seconds = Some(deadline);
-        spec.ttl_seconds_after_finished = Some(TTL_SECONDS);
+        spec.ttl_seconds_after_finished = Some(if self.is_update() { UPDATE_TTL_SECONDS } else { TTL_SECONDS });
         let job = jobs::preemption::ranked(job, restart::rank(self), self.config);
         self.plan.writes.push(Write::create(&job));
     }
 
-    /// Creates a Job in the project that runs `pod` once and without DNS, unless the Job exists.
+    /// Creates a Job in the project that runs `pod` once and without the cluster's DNS, unless the Job exists.
     pub(super) fn ensure_job(&mut self, part: &str, mut pod: PodSpec, deadline: i64, annotation: Option<(&str, &str)>) {
         if self.job(part).is_some() {
             return;
@@ -72,10 +79,15 @@ impl<'a> Planner<'a> {
         // A release or the next rehearsal may wait for these pods to stop. Only a sidecar has work on shutdown.
         let has_sidecar = pod.init_containers.iter().flatten().any(|container| container.restart_policy.is_some());
         pod.termination_grace_period_seconds = Some(if has_sidecar { 5 } else { 1 });
-        // Nothing listens at this address, so lookups fail at once and never leave the pod.
-        pod.dns_policy = Some("None".into());
-        pod.dns_config = Some(PodDNSConfig { nameservers: Some(vec!["127.0.0.1".into()]), ..PodDNSConfig::default() });
         let mut metadata = self.metadata(part);
+        pod.dns_policy = Some("None".into());
+        if pod.dns_config.is_some() {
+            // Only the processes of an update have a name server, by which they find each other.
+            metadata.set_label(label::REHEARSED_PROCESS, "true");
+        } else {
+            // Nothing listens at this address, so lookups fail at once and never leave the pod.
+            pod.dns_config = Some(dns_config("127.0.0.1".into()));
+        }
         if let Some((key, value)) = annotation {
             metadata.set_annotation(key, value);
         }

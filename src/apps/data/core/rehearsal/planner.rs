@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bko_apps_core::api::{Objection, Postgres, Redis, Rehearsal, RehearsalStatus, RehearsalStep, Release};
+use bko_apps_core::api::{
+    MariaDb, Objection, Postgres, Redis, Rehearsal, RehearsalStatus, RehearsalStep, Release, Volume,
+};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_apps_core::project::keyed;
@@ -45,6 +47,10 @@ pub struct Observed {
     pub sources: BTreeMap<String, Result<Source, String>>,
     /// The project's key-value stores.
     pub stores: Vec<Redis>,
+    /// The project's MariaDB databases. Read only for an update.
+    pub mariadbs: Vec<MariaDb>,
+    /// The project's volumes, with the rehearsal's copies. Read only for an update.
+    pub volumes: Vec<Volume>,
     /// The project's network policies.
     pub policies: Vec<NetworkPolicy>,
     /// The Services of the project, of Garage (the S3 server for buckets) and of the cluster's DNS.
@@ -164,6 +170,11 @@ impl<'a> Planner<'a> {
         self.rehearsal.metadata.uid.as_deref().unwrap_or_default()
     }
 
+    /// Whether the rehearsal tries an update of images, and not only a migration.
+    pub(super) fn is_update(&self) -> bool {
+        self.rehearsal.spec.update
+    }
+
     /// The seconds that have passed since `time`, or 0 if it is unset.
     pub(super) fn age(&self, time: Option<&Time>) -> i64 {
         time.map_or(0, |time| self.now.as_second() - time.0.as_second())
@@ -194,15 +205,15 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The new release, followed by the live release if there is one.
+    /// The new release, followed by the live release if there is one. In an update, the two would share volumes.
     pub(super) fn rehearsed_releases(&self) -> Vec<RehearsedRelease<'a>> {
-        let live = self.live.map(|release| RehearsedRelease { is_live: true, release });
+        let live = self.live.filter(|_| !self.is_update()).map(|release| RehearsedRelease { is_live: true, release });
         [RehearsedRelease { is_live: false, release: self.new }].into_iter().chain(live).collect()
     }
 
     /// The add-ons that a scratch server replaces.
     pub(super) fn addons(&self) -> Vec<(AddonKind, &'a str)> {
-        self.bound_addons().into_iter().filter(|(kind, _)| kind.is_rehearsed()).collect()
+        self.bound_addons().into_iter().filter(|(kind, _)| kind.is_rehearsed() || self.is_update()).collect()
     }
 
     /// The add-ons that either release is bound to.
@@ -225,8 +236,19 @@ impl<'a> Planner<'a> {
         let database = found.ok_or_else(|| no_copy(name, "the database does not exist", None))?;
         let source =
             self.observed.sources.get(name).map(Result::as_ref).transpose().map_err(|why| no_copy(name, why, None))?;
-        let pass = Pass {
-            kind: AddonKind::Postgres,
+        Ok((DatabaseToCopy { database, source }, self.addon_pass(AddonKind::Postgres, name)))
+    }
+
+    /// Looks up a MariaDB database to copy.
+    pub(super) fn mariadb(&self, name: &str) -> StepResult<&'a MariaDb> {
+        let found = self.observed.mariadbs.iter().find(|one| one.metadata.name() == name);
+        found.ok_or_else(|| no_copy(name, "the database does not exist", None))
+    }
+
+    /// A pass that collects the writes for the restore Job of a database.
+    pub(super) fn addon_pass(&self, kind: AddonKind, name: &'a str) -> Pass<'a> {
+        Pass {
+            kind,
             metadata: &self.rehearsal.metadata,
             name,
             namespace: self.namespace(),
@@ -234,8 +256,7 @@ impl<'a> Planner<'a> {
             config: self.config,
             now: self.now,
             plan: pass::Plan::default(),
-        };
-        Ok((DatabaseToCopy { database, source }, pass))
+        }
     }
 
     /// The password of the temporary servers that replace the app's add-ons. It is unique to this rehearsal.

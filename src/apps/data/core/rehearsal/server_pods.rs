@@ -1,7 +1,7 @@
 //! Starts the scratch servers, which stand in for an app's add-ons during a rehearsal.
 //!
 //! In: the add-ons that the new or the live release is bound to. Out: a Secret with a password, and for each add-on a
-//! Job with an empty PostgreSQL, key-value store or S3 server on the node's disk. IO: none.
+//! Job with an empty database, key-value store or S3 server on the node's disk. IO: none.
 
 use bko_apps_core::api::{RehearsalStep, Resources};
 use bko_apps_core::bindings::AddonKind;
@@ -11,10 +11,12 @@ use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
 
 use super::planner::{Planner, StepResult, fail, is_database, no_copy};
 use super::servers::{self, GATES, S3_KEY_ID, S3_PORT};
+use super::update;
+use crate::backups::dump::mariadb_disk_gibibytes;
 use crate::jobs::pod::{USER, order_variable, tcp_probe};
 use crate::rehearsal_agent::{FOLDER, ORDER, PASSWORD, SERVE};
 use crate::size::{MI, requirements};
-use crate::{bucket, redis};
+use crate::{bucket, mariadb, redis};
 
 /// The end of the name of the Secret with the servers' password.
 const SECRET: &str = "servers";
@@ -29,11 +31,14 @@ pub(super) fn start(planner: &mut Planner<'_>) -> StepResult {
     for (kind, name) in planner.addons() {
         let pod = match kind {
             AddonKind::Postgres => postgres_pod(planner, name)?,
-            AddonKind::MariaDb => continue,
+            AddonKind::MariaDb => mariadb_pod(planner, name)?,
             AddonKind::Redis => redis_pod(planner, name)?,
             AddonKind::ObjectBucket => bucket_pod(planner, name),
         };
         planner.ensure_job(&servers::job_part(kind, name), pod, deadline, is_database(kind).then_some((GATES, "true")));
+    }
+    if planner.is_update() {
+        update::start_name_server(planner, deadline);
     }
     Ok(())
 }
@@ -74,6 +79,17 @@ fn postgres_pod<'a>(planner: &Planner<'a>, name: &'a str) -> StepResult<PodSpec>
         node_selector: planner.config.addons.own_nodes(),
         ..pod(planner, AddonKind::Postgres, server)
     })
+}
+
+/// A MariaDB with the version, size and settings of the real database.
+fn mariadb_pod(planner: &Planner<'_>, name: &str) -> StepResult<PodSpec> {
+    let real = planner.mariadb(name)?;
+    let mut server =
+        mariadb::temporary_server(real, planner.config).map_err(|why| no_copy(name, &why.message, None))?;
+    server.volume_mounts = Some(vec![mount(DATA_VOLUME, FOLDER), mount("tmp", "/tmp")]);
+    let disk_limit = format!("{}Gi", mariadb_disk_gibibytes(real));
+    let volumes = Some(vec![empty_dir(DATA_VOLUME, Some(&disk_limit)), empty_dir("tmp", None)]);
+    Ok(PodSpec { volumes, ..pod(planner, AddonKind::MariaDb, server) })
 }
 
 /// A Valkey or Redis with the image and modules of the real store, which saves nothing.

@@ -108,7 +108,8 @@ fn value(planner: &Planner<'_>, (kind, name): (AddonKind, &str), ip: IpAddr, key
     }
 }
 
-fn address(pod: &Pod) -> Option<IpAddr> {
+/// The IP address of a pod, once it has one.
+pub(super) fn address(pod: &Pod) -> Option<IpAddr> {
     pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()
 }
 

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::planner::{Log, Observed, Plan, Planner, StepResult, StepState, Stop, fail};
-use super::{checks, copies, head_start, isolation, job_state, migration, restart, server_pods};
+use super::{checks, copies, head_start, isolation, job_state, migration, restart, server_pods, update};
 use crate::jobs;
 use crate::own;
 
@@ -77,6 +77,7 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
         return Err(fail("DeadlineExceeded", &message, None));
     }
     let state = match step {
+        _ if planner.is_update() => update::follow(planner, step)?,
         RehearsalStep::Backup => copies::back_up(planner)?,
         RehearsalStep::Restore => copies::restore(planner)?,
         RehearsalStep::Migrate => migration::follow(planner)?,
@@ -99,6 +100,8 @@ fn begin_next(planner: &mut Planner<'_>, finished: RehearsalStep) -> StepResult<
     } else if finished == RehearsalStep::Backup {
         server_pods::start(planner)?;
         RehearsalStep::Restore
+    } else if planner.is_update() {
+        update::step_after(planner, finished)
     } else if finished == RehearsalStep::Restore && migration::start(planner, None)? {
         RehearsalStep::Migrate
     } else {
@@ -114,14 +117,19 @@ fn must_await_pods(planner: &Planner<'_>) -> bool {
     release_continues || restart::is_preempted(planner) || !planner.config.quota.is_empty()
 }
 
-/// Deletes the rehearsal's Jobs and Secrets, and finishes the rehearsal unless it must wait for its pods to stop. The
-/// status is written last, so it is never final after a deletion has failed.
+/// Deletes the rehearsal's Jobs, Secrets and Volumes, and finishes the rehearsal unless it must wait for its pods to
+/// stop. The status is written last, so it is never final after a deletion has failed.
 fn clear(planner: &mut Planner<'_>) {
     let (observed, own) = (planner.observed, &planner.rehearsal.metadata);
     if observed.refusal.is_none() {
         let jobs = Vec::from_iter(observed.jobs.iter().filter(|job| planner.owns(&job.metadata)));
         for job in observed.loads.of(own).chain(jobs).filter(|job| job.metadata.deletion_timestamp.is_none()) {
             planner.plan.writes.push(jobs::pod::delete(job));
+        }
+        for copy in &observed.volumes {
+            if planner.owns(&copy.metadata) && copy.metadata.deletion_timestamp.is_none() {
+                planner.plan.writes.push(Write::delete(copy));
+            }
         }
         for secret in &observed.project.secrets {
             if planner.owns(&secret.metadata) {
@@ -135,6 +143,7 @@ fn clear(planner: &mut Planner<'_>) {
     let may_end_early = observed.refusal.is_none() && !must_await_pods(planner);
     if is_late || is_gone || may_end_early {
         (planner.status.step, planner.status.step_since, planner.status.ended_at) = (None, None, planner.status_time());
+        update::allow_acceptance(planner);
         restart::requeue(planner);
     }
 }
@@ -142,9 +151,12 @@ fn clear(planner: &mut Planner<'_>) {
 /// Completes the plan with the phase and the condition `Ready`, and writes the status if it has changed.
 fn finish(mut planner: Planner<'_>, progress: Option<String>) -> Plan {
     let (status, generation) = (&mut planner.status, planner.rehearsal.metadata.generation);
+    let is_update = planner.rehearsal.spec.update;
     status.report.objections.sort_by_key(|one| !one.fatal);
     let (phase, reason, message) = match (status.step, status.report.objections.as_slice()) {
-        (Some(step), _) => (RehearsalPhase::Running, format!("{step:?}"), progress.unwrap_or_else(|| describe(step))),
+        (Some(step), _) => {
+            (RehearsalPhase::Running, format!("{step:?}"), progress.unwrap_or_else(|| describe(step, is_update)))
+        }
         _ if status.ended_at.is_none() => {
             (RehearsalPhase::Pending, "Queued".into(), "waiting for other rehearsals to finish".into())
         }
@@ -172,8 +184,10 @@ fn finish(mut planner: Planner<'_>, progress: Option<String>) -> Plan {
 }
 
 /// The status message of a step that has reported no progress of its own.
-fn describe(step: RehearsalStep) -> String {
+fn describe(step: RehearsalStep, is_update: bool) -> String {
     String::from(match step {
+        RehearsalStep::Check if is_update => "starting the new images on the copies",
+        RehearsalStep::Clear if is_update => "deleting the copies",
         RehearsalStep::Backup => "backing up the databases",
         RehearsalStep::Restore => "starting the temporary servers",
         RehearsalStep::Migrate => "starting the release command",

@@ -1,5 +1,6 @@
 //! Whole rehearsals, in memory.
 
+mod update;
 mod world;
 
 use bko_apps_core::api::RehearsalPhase::{Failed, Held, Passed, Pending, Running};

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use bko_apps_core::api::{DatabaseFindings, Rehearsal, RehearsalPhase, RehearsalReport, ReleaseSpec};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
-use bko_apps_core::render::rehearsal::left_out;
+use bko_apps_core::render::rehearsal::{left_out, mounted_volumes};
 
 use super::{format_count, line};
+use crate::rehearsal::report_name;
 
 /// How many tables of a database are named as not fully compared.
 const MAX_TABLES: usize = 5;
@@ -17,6 +18,9 @@ const MAX_TABLES: usize = 5;
 /// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim, but what it lacks of a stack,
 /// or an add-on, may explain its failure.
 pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<String> {
+    if rehearsal.spec.update {
+        return of_update(&rehearsal.spec.candidate, report);
+    }
     let mut gaps = of_stack(&rehearsal.spec.candidate);
     gaps.extend(of_addons(&rehearsal.spec.candidate));
     if !matches!(rehearsal.phase(), RehearsalPhase::Passed | RehearsalPhase::Held) {
@@ -49,6 +53,22 @@ pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<Strin
     gaps.iter().map(|gap| line(gap)).collect()
 }
 
+/// The gaps in the rehearsal of an update whose processes have run.
+fn of_update(release: &ReleaseSpec, report: &RehearsalReport) -> Vec<String> {
+    if report.checks.is_empty() {
+        return Vec::new();
+    }
+    let volumes = mounted_volumes(release).into_iter().filter(|name| report.volumes.iter().all(|it| it.name != *name));
+    let bound = release.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, binding.name.as_str())));
+    let addons = bound.filter(|(kind, name)| report.databases.iter().all(|it| it.name != report_name(*kind, name)));
+    let empty = Vec::from_iter(volumes.chain(addons.map(|(_, name)| name))).join(", ");
+    let mut gaps =
+        Vec::from_iter((!empty.is_empty()).then(|| line(&format!("The data of {empty}, which started empty."))));
+    gaps.push("The contents of files, and what the processes did to the rows of databases.".to_owned());
+    gaps.push("Cron jobs, real requests, and anything that needs the network.".to_owned());
+    gaps
+}
+
 /// What a rehearsal neither starts nor copies of a stack.
 fn of_stack(release: &ReleaseSpec) -> Vec<String> {
     let processes = left_out(release);
@@ -57,8 +77,7 @@ fn of_stack(release: &ReleaseSpec) -> Vec<String> {
     }
     let names = processes.join(", ");
     let mut gaps = vec![format!("The processes {names}, which were not started. Their host names led nowhere.")];
-    let mounts = release.processes.values().flat_map(|process| &process.volumes);
-    let volumes = BTreeSet::from_iter(mounts.map(|mount| mount.name.as_str()));
+    let volumes = mounted_volumes(release);
     if !volumes.is_empty() {
         let names = Vec::from_iter(volumes).join(", ");
         gaps.push(format!("The volumes {names}, and any database that a process keeps there. They were not copied."));

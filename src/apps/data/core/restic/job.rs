@@ -41,7 +41,8 @@ pub const ACCESS: &str = "access";
 /// How the message of a restore begins when the place was read, and has no backup at all of that data.
 pub const NO_BACKUP: &str = "there is no backup";
 
-/// What to do. A pod of the project gets only `kind`, `address`, `keeps_data`, `restore`, `empties` and `is_live`.
+/// What to do. A pod of the project gets only `kind`, `address`, `keeps_data`, `restore`, `empties`, `is_live` and
+/// `is_trial`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Order {
@@ -64,6 +65,9 @@ pub struct Order {
     /// For `save`: the app may write to the files while they are read.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_live: bool,
+    /// For `fill`: the copy is for a rehearsal, and must leave enough of the node's disk free.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_trial: bool,
     /// For a backup: how much older the others may be. Without it, none is deleted.
     pub retention_hours: Option<u32>,
     /// For a backup: the UID of the data's object, which tells it from an earlier one of the same name.

@@ -93,6 +93,9 @@ async fn verify_and_wait(order: &Prove, proof_lifetime: Duration) -> anyhow::Res
         "the isolation check needs an open address and a closed one"
     );
     check_patiently(order).await?;
+    if let Some((server, names)) = &order.announce {
+        super::names::announce(*server, names).await.context("cannot reach the temporary name server")?;
+    }
     if let Some(gate) = &order.gate {
         let start = Instant::now();
         await_echoes(&gate.servers, gate_signal(gate.until)).await?;

@@ -184,7 +184,7 @@ async fn open_gate(mut stream: TcpStream, mut stage: StageReceiver<Option<Stage>
 }
 
 /// Waits for the next connection, and retries after errors.
-async fn accept(listener: &TcpListener) -> TcpStream {
+pub(super) async fn accept(listener: &TcpListener) -> TcpStream {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => return stream,

@@ -23,6 +23,7 @@ use super::sqlite::restore::Copies;
 use super::sqlite::save::Databases;
 use super::{databases, objects, repository};
 use crate::job::Hashed;
+use crate::space::{self, Priority};
 
 /// The other Job may have to wait for the place, or to make the repository.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -155,6 +156,12 @@ fn restore(job: &Job<'_>, restic: &Restic, backup: Backup, data: &Path) -> anyho
     }
     let about = (!job.order.empties).then(|| chosen(backup)).transpose();
     let about = if has_data { about.map_err(partly_restored)? } else { about? };
+    // A disk of its own may be as full as the original's.
+    if let Some(about) = about.as_ref().filter(|_| job.order.is_trial)
+        && fs::metadata(data)?.dev() == fs::metadata(job.scratch)?.dev()
+    {
+        space::check(data, Priority::Optional, 0, about.saved.contents.bytes)?;
+    }
     if !has_data {
         let mut file = File::create(data.join(MARKER)).context("cannot write to the claim")?;
         file.write_all(job.order.restore.as_bytes())?;

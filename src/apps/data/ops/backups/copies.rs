@@ -3,9 +3,8 @@
 use bko_apps_core::api::{RESTORED_EARLIER, Recovery, Release};
 use bko_apps_core::data_kind::DataKind;
 use bko_apps_core::restoration::NameUse;
-use bko_apps_core::restore_point::{LONGEST_NAME, Moves, copy_name};
+use bko_apps_core::restore_point::{MAX_NAME_ATTEMPTS, Moves, name_of_copy};
 use bko_apps_core::update_point::SavedData;
-use bko_apps_core::{project, volume_moves};
 use bko_base::{condition, json};
 use kube::api::DynamicObject;
 
@@ -17,9 +16,6 @@ use crate::data::ops::objects::{find, status};
 use crate::ops::context::{Context, Outcome, refused};
 use crate::ops::event::Event;
 
-/// How many names are tried for a copy.
-const MAX_NAME_ATTEMPTS: u32 = 20;
-
 /// Makes a copy of each backup that was taken before the release `number`. Returns the moves of the rollback.
 pub(crate) async fn make(ctx: &Context, backups: &[SavedData], number: u32, releases: &[Release]) -> Outcome<Moves> {
     let mut moves = Moves::default();
@@ -30,10 +26,7 @@ pub(crate) async fn make(ctx: &Context, backups: &[SavedData], number: u32, rele
         ctx.emit(Event::Step(format!("Restoring {kind} {old} from the backup {}, as {new}", saved.backup)));
         ctx.warn(format!("data written after that backup exists only in {old}, which is left unchanged"));
         ctx.warn(format!("if the app's shpyrd.yaml names {kind} {old}, replace it with {new}"));
-        match kind.addon() {
-            Some(addon) => moves.add(addon, old, &new),
-            None => moves.0.extend([(volume_moves::key(old), new)]),
-        }
+        moves.add_data(kind, old, &new);
     }
     Ok(moves)
 }
@@ -48,10 +41,9 @@ pub(crate) async fn copy(
 ) -> Outcome<String> {
     let (target_time, backup) = (restore.to.clone(), restore.backup.clone());
     let wanted = Recovery { from: from.into(), target_time, backup, skip_errors: None };
-    let longest = if kind == DataKind::Volume { project::LONGEST_NAME } else { LONGEST_NAME };
     let bindings = addons::bindings(ctx).await?;
     for attempt in 1..=MAX_NAME_ATTEMPTS {
-        let name = copy_name(from, longest, number, attempt);
+        let name = name_of_copy(kind, from, number, attempt);
         let is_bound = kind.addon().is_some_and(|addon| bindings.iter().any(|binding| binding.is_to(addon, &name)));
         if let Some(other) = find(ctx, kind, &name).await? {
             if is_sound_copy(&other, &wanted) && !was_used(releases, kind, &name) {
@@ -62,7 +54,7 @@ pub(crate) async fn copy(
             return Ok(name);
         }
     }
-    let first = copy_name(from, longest, number, 1);
+    let first = name_of_copy(kind, from, number, 1);
     let failure =
         refused(format!("{MAX_NAME_ATTEMPTS} copies with names such as {first} already exist, which is the limit"));
     Err(failure.hint(format!("delete one with `bko-install app {} delete NAME --delete-data`", kind.verb())))

@@ -1,23 +1,16 @@
-//! The backups that `app update` takes of an app's volumes and databases, whatever their kind. Shell.
-//!
-//! All of them carry one request, by which they are found again. So nothing is remembered between two calls.
+//! Which of an app's volumes and databases an update backs up. The controller takes the backups. Shell.
 
 use std::collections::BTreeSet;
 
-use bko_apps_core::api::{App, DatabaseBackup, ReleaseSpec, annotation};
+use bko_apps_core::api::{App, ReleaseSpec};
 use bko_apps_core::data_kind::DataKind;
-use bko_apps_core::update_point::SavedData;
-use bko_apps_data_core::dump::PROVED;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{history, source};
-use crate::data::ops::objects::{annotate, existing};
+use super::source;
+use crate::data::ops::objects::existing;
 use crate::data::ops::safety::lack;
-use crate::ops::context::{Context, Outcome, failed, refused, uuid};
-
-/// What a user can do if the data cannot be backed up.
-pub(crate) const WITHOUT_BACKUP: &str = "nothing was updated; to update without a backup, pass --no-backup";
+use crate::ops::context::{Context, Outcome, failed, refused};
 
 /// A volume or a database.
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
@@ -27,18 +20,6 @@ pub(crate) struct DataName {
     pub(crate) kind: String,
     /// Its name.
     pub(crate) name: String,
-}
-
-/// The backup of one volume or database for an update.
-#[derive(Debug, Deserialize, Serialize, JsonSchema)]
-#[schemars(rename = "UpdateBackup")]
-pub(crate) struct Progress {
-    /// What is backed up.
-    pub(crate) data: DataName,
-    /// Absent until the backup has begun.
-    pub(crate) backup: Option<DatabaseBackup>,
-    /// Whether a backup of this data is running, which may be an earlier one.
-    pub(crate) busy: bool,
 }
 
 /// The kind that a request or an annotation names.
@@ -59,7 +40,7 @@ pub(crate) async fn covered(ctx: &Context, app: &App, live: &ReleaseSpec) -> Out
         let why_not = if kind == DataKind::Volume {
             source(kind, &object)?.is_opted_out(Some(&app.spec)).then_some("its backups are off")
         } else if kind.is_database() {
-            (!object.data["spec"]["urlFrom"].is_null()).then_some("it is an external database")
+            source(kind, &object)?.is_opted_out(None).then_some("it is an external database")
         } else {
             Some("an update covers only volumes and databases")
         };
@@ -71,74 +52,15 @@ pub(crate) async fn covered(ctx: &Context, app: &App, live: &ReleaseSpec) -> Out
     Ok((data, warnings))
 }
 
-/// Asks for all backups. Returns the `request` that they will have.
-pub(crate) async fn ask_for(ctx: &Context, app: &App, live: &ReleaseSpec) -> Outcome<String> {
-    let ((all, _), config, request) = (covered(ctx, app, live).await?, ctx.config().await.ok(), uuid()?);
+/// Refuses an update if the installation cannot take its backups.
+pub(crate) async fn require_location(ctx: &Context, app: &App, live: &ReleaseSpec) -> Outcome {
+    let ((all, _), config) = (covered(ctx, app, live).await?, ctx.config().await.ok());
     for DataName { kind: kind_name, name } in &all {
         let kind = kind(kind_name)?;
         if let Some(why) = config.as_ref().and_then(|config| lack(&config.backup, kind)) {
-            return Err(refused(format!("{kind} {name} cannot be backed up: {why}")).hint(WITHOUT_BACKUP));
+            let hint = "nothing was updated; to update without a backup, pass --no-backup";
+            return Err(refused(format!("{kind} {name} cannot be backed up: {why}")).hint(hint));
         }
     }
-    for DataName { kind: kind_name, name } in &all {
-        annotate(ctx, kind(kind_name)?, name, annotation::BACKUP_AT, Some(&request)).await?;
-    }
-    Ok(request)
-}
-
-/// How far the backups of a request are.
-pub(crate) async fn progress(ctx: &Context, app: &App, live: &ReleaseSpec, request: &str) -> Outcome<Vec<Progress>> {
-    let mut all = Vec::new();
-    for data in covered(ctx, app, live).await?.0 {
-        let object = existing(ctx, kind(&data.kind)?, &data.name).await?;
-        let backups = history::runs(&object);
-        let busy = backups.iter().any(is_running);
-        let backup = backups.into_iter().find(|one| one.request.as_deref() == Some(request));
-        all.push(Progress { data, backup, busy });
-    }
-    Ok(all)
-}
-
-/// The backups of a request. It fails unless each is verified.
-pub(crate) async fn verified(ctx: &Context, app: &App, live: &ReleaseSpec, request: &str) -> Outcome<Vec<SavedData>> {
-    let unfinished = |DataName { kind, name }: &DataName| {
-        refused(format!("{kind} {name} has no finished backup for this update")).hint(WITHOUT_BACKUP)
-    };
-    let all = progress(ctx, app, live, request).await?;
-    all.iter().map(|one| one.saved()?.ok_or_else(|| unfinished(&one.data))).collect()
-}
-
-fn is_running(backup: &DatabaseBackup) -> bool {
-    backup.phase == "Running"
-}
-
-impl Progress {
-    /// The backup once it is verified, and `None` while it may still become so. It fails if the backup has.
-    pub(crate) fn saved(&self) -> Outcome<Option<SavedData>> {
-        let DataName { kind, name } = self.data.clone();
-        match self.backup.as_ref().filter(|backup| !is_running(backup)) {
-            None => Ok(None),
-            Some(backup) if backup.phase == PROVED => Ok(Some(SavedData { kind, name, backup: backup.name.clone() })),
-            Some(backup) => {
-                let why = backup.message.as_deref().unwrap_or(&backup.phase);
-                Err(refused(format!("{kind} {name} has no verified backup: {why}")).hint(WITHOUT_BACKUP))
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_verified_backup_lets_an_update_go_on() {
-        let saved = |phase: Option<&str>| {
-            let backup = phase.map(|it| DatabaseBackup { name: "b".into(), phase: it.into(), ..Default::default() });
-            let data = DataName { kind: "Volume".into(), name: "data".into() };
-            Progress { data, backup, busy: false }.saved().ok().map(|saved| saved.is_some())
-        };
-        let phases = [None, Some("Running"), Some("Proved"), Some("Unproved"), Some("Failed")];
-        assert_eq!(phases.map(saved), [Some(false), Some(false), Some(true), None, None]);
-    }
+    Ok(())
 }

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bko_apps_controller::Registries;
-use bko_apps_core::api::{App, Image, ReleaseSpec};
-use bko_apps_core::{credentials, image_copy, update_point};
+use bko_apps_core::api::{App, ReleaseSpec};
+use bko_apps_core::credentials;
+use bko_apps_core::update_point::{self, Followed};
 use bko_base::printable;
 use bko_registry::Reference;
 use futures::future::join_all;
@@ -38,30 +39,10 @@ pub(crate) struct ImageState {
     pub(crate) error: Option<String>,
 }
 
-impl ImageState {
-    fn new(process: Option<&String>, image: String, running: &Image, is_deployed: bool) -> Self {
-        let skipped = if image.contains('@') {
-            Some("it is pinned to a digest")
-        } else if !is_deployed {
-            Some("the settings name another image, which a deploy releases")
-        } else {
-            image_copy::is_bundled(&image).then_some("it is in the bundled registry, so deploy it by a new tag")
-        };
-        let current = image_copy::digest(&running.reference).unwrap_or_default().to_owned();
-        let (process, skipped) = (process.cloned(), skipped.map(str::to_owned));
-        Self { process, image, current, latest: None, moved: false, skipped, error: None }
+impl From<Followed> for ImageState {
+    fn from(Followed { process, image, current, skipped }: Followed) -> Self {
+        Self { process, image, current, latest: None, moved: false, skipped: skipped.map(str::to_owned), error: None }
     }
-}
-
-/// The app's own `image`, and then the images of its processes. No registry has been asked yet.
-pub(super) fn listed(app: &App, live: &ReleaseSpec) -> Vec<ImageState> {
-    let own = update_point::own_image(app).filter(|_| live.build.is_none() && !live.has_only_process_images());
-    let own = own.map(|image| ImageState::new(None, image, live.app_image(), true));
-    let of_processes = live.processes.iter().filter_map(|(name, process)| {
-        let is_deployed = app.spec.processes.get(name).is_some_and(|wanted| wanted.image == process.image);
-        Some(ImageState::new(Some(name), process.image.clone()?, live.image_of(name), is_deployed))
-    });
-    own.into_iter().chain(of_processes).collect()
 }
 
 /// The app's images, each with the answer of its registry. A failed lookup does not affect the others.
@@ -69,7 +50,7 @@ pub(super) async fn look_up(ctx: &Context, app: &App, live: &ReleaseSpec, asker:
     let config = webhook::settings(ctx, asker).await?.unwrap_or_default();
     let guard = for_forge(&config, asker)?;
     let (registries, logins) = (Registries::new(config, guard)?, logins(ctx, app).await?);
-    let asked = listed(app, live).into_iter().map(|state| ask(&registries, &logins, state));
+    let asked = update_point::followed(app, live).into_iter().map(|image| ask(&registries, &logins, image.into()));
     Ok(join_all(Vec::from_iter(asked)).await)
 }
 

@@ -89,3 +89,18 @@ fn a_refused_token_is_one_fault_whatever_else_it_breaks() {
     assert_eq!(running(json!({"connection": {"state": "Taken", "trouble": "403"}})), "forge/shop (slow)");
     assert_eq!(faults(&app("Failed", "SourceUnavailable", json!({"connection": connection}))), "app/shop");
 }
+
+#[test]
+fn a_scheduled_update_that_fails_is_one_event_and_hides_no_other_failure() {
+    let updated = |reason: &str, stage: &str, scheduled: bool| {
+        let (since, failure) = (Timestamp::UNIX_EPOCH, json!({"release": 3, "reason": "CrashLoop", "message": ""}));
+        let update = json!({"release": 3, "stage": stage, "since": since, "scheduled": scheduled, "message": "why"});
+        let app = app("Failed", reason, json!({"update": update, "failure": failure}));
+        [faults(&app), update_result(&app).map(|notice| notice.title).unwrap_or_default()]
+    };
+    let undone = "The scheduled update of the app shop failed, and was undone";
+    assert_eq!(updated("CrashLoop", "Returned", true), ["", undone]);
+    assert_eq!(updated("CrashLoop", "Starting", true), ["", ""]);
+    assert_eq!(updated("CrashLoop", "Returned", false), ["app/shop", ""]);
+    assert_eq!(updated("BuildFailed", "Returned", true), ["app/shop", undone]);
+}

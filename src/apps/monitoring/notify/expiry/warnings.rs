@@ -17,6 +17,7 @@ const NEWEST_POSTGRES: u8 = 18;
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 const CHECK: &str = "bko-install cluster check";
 const INIT: &str = "bko-install cluster init";
+const UPGRADE: &str = "bko-install cluster upgrade";
 
 /// A certificate that is watched.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -118,9 +119,9 @@ pub(super) fn release(now: Timestamp) -> Seen {
     let years = day_of(now).duration_since(PINNED_ON).as_hours() / (365 * 24);
     let detail = format!(
         "the bundled images of PostgreSQL, Traefik and others, and the public root certificates, date from \
-             {PINNED_ON} and are missing later security fixes; download a newer bko-install, and upgrade with it"
+             {PINNED_ON} and are missing later security fixes"
     );
-    let fault = warning("The installed version of the platform is over a year old".into(), detail, INIT.into());
+    let fault = warning("The installed version of the platform is over a year old".into(), detail, UPGRADE.into());
     let sight = if years < 1 { Sight::Well } else { Sight::Failing(Fault { occurrence: years.to_string(), ..fault }) };
     Some(("expiry.release".into(), sight))
 }
@@ -143,7 +144,7 @@ pub(super) fn postgres_version(database: &BackupSource, now: Timestamp) -> Seen 
         let command = format!("bko-install app pg upgrade {name} --version {NEWEST_POSTGRES} --app {app}");
         ("upgrade the database, or delete it if another has replaced it", command)
     } else {
-        ("upgrade the platform with a newer bko-install, and then the database", INIT.into())
+        ("upgrade the platform, and then the database", UPGRADE.into())
     };
     let fault = warning(title, format!("that version receives no security fixes afterwards; {advice}"), command);
     Some((key, Sight::Failing(Fault { app: Some(app.into()), occurrence: verb.into(), ..fault })))
@@ -215,6 +216,7 @@ mod tests {
     fn an_old_release_is_reported_once_a_year() {
         let after = |days: i32| stage(release(on(&PINNED_ON.to_string()) + DAY * days));
         assert_eq!([-400, 364, 365, 729, 730].map(after), ["", "", "1", "1", "2"]);
+        assert_eq!(fault(release(on("2040-01-01"))).unwrap().command, "bko-install cluster upgrade");
     }
 
     #[test]
@@ -222,7 +224,7 @@ mod tests {
         let seen = |version: &str, day: &str| postgres_version(&database(json!({"version": version})), on(day));
         assert_eq!(["2027-04-30", "2027-05-01", "2027-12-01"].map(|day| stage(seen("15", day))), ["", "ends", "ended"]);
         let commands = ["17", "18"].map(|version| fault(seen(version, "2030-05-01")).unwrap().command);
-        assert_eq!(commands, ["bko-install app pg upgrade db --version 18 --app shop", INIT]);
+        assert_eq!(commands, ["bko-install app pg upgrade db --version 18 --app shop", UPGRADE]);
     }
 
     #[test]

@@ -108,6 +108,39 @@ fn an_upgrade_neither_ends_nor_repeats_the_fault_of_a_crashing_app() {
     assert_eq!((ledger.waiting("ops"), ledger.open.len()), (1, 1));
 }
 
+fn event(key: &str, second: i64) -> Notice {
+    Notice { key: key.into(), time: at(second), title: format!("{key}{second}"), ..Notice::default() }
+}
+
+/// Each look is that of a new process, which has only what was stored.
+fn announce(ledger: &mut Ledger, notices: &[Notice], second: i64) {
+    *ledger = serde_json::from_str(&serde_json::to_string(ledger).unwrap()).unwrap();
+    ledger.announce(notices, at(second));
+}
+
+#[test]
+fn an_event_goes_once_to_the_receivers_that_existed_when_it_happened() {
+    let (mut ledger, all) = (addressed(Ledger::default(), &["first"]), [event("a", 5), event("b", 20), event("c", 40)]);
+    // A new controller sees no event until its watch has listed them.
+    for (second, count) in [(10, 1), (21, 2), (22, 0), (23, 2)] {
+        announce(&mut ledger, &all[..count], second);
+    }
+    let mut ledger = addressed(ledger, &["first", "later"]);
+    announce(&mut ledger, &all, 41);
+    assert_eq!(titles(&deliver(&mut ledger, "first", 42)), ["b20", "c40"]);
+    assert_eq!(titles(&deliver(&mut ledger, "later", 42)), ["c40"]);
+}
+
+#[test]
+fn an_event_that_is_forgotten_is_not_sent_again() {
+    let mut ledger = addressed(Ledger::default(), &["ops"]);
+    for (second, time) in [(0, 0), (10, 10), (11, 0), (NOTICE_MAX_AGE.as_secs() + 10, 10)] {
+        announce(&mut ledger, &[event("a", time)], second);
+    }
+    assert_eq!(titles(&deliver(&mut ledger, "ops", 20)), ["a0", "a10"]);
+    assert!(ledger.announced.is_empty());
+}
+
 #[test]
 fn what_cannot_be_seen_has_not_ended() {
     let mut ledger = addressed(Ledger::default(), &["ops"]);

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
 use crate::entry_point::EntryPoint;
 use crate::manifest::{Declarations, Rendered, is_own};
-use crate::plan::Plan;
+use crate::plan::{Plan, stops_first};
 use crate::preflight::requirements::Requirements;
 use crate::preflight::{ports, secrets};
 
@@ -102,12 +102,31 @@ pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> N
         add(&mut needs.checks, None, &Place::new("", "pods"), None, &["list"]);
         add(&mut needs.checks, None, &Place::new("helm.cattle.io", "helmcharts"), None, &["list"]);
     }
-    for resource in ["pods", "secrets"] {
-        let namespace = Some(rendered.operator_namespace.as_str());
-        add(&mut needs.checks, namespace, &Place::new("", resource), Some(IMAGE_TRIAL), &["delete"]);
-    }
+    image_trials(&mut needs.checks, rendered);
+    stuck_pods(&mut needs.checks, rendered);
     needs.checks.extend(requirements.permissions.iter().cloned());
     needs
+}
+
+/// To remove the pod that pulls an image, and its copy of a pull Secret.
+fn image_trials(to: &mut BTreeSet<Permission>, rendered: &Rendered) {
+    let single = rendered.objects.iter().filter(|object| stops_first(&object.body));
+    for namespace in single.filter_map(|object| object.id.namespace.as_ref()).chain([&rendered.operator_namespace]) {
+        for resource in ["pods", "secrets"] {
+            add(to, Some(namespace.as_str()), &Place::new("", resource), Some(IMAGE_TRIAL), &["delete"]);
+        }
+    }
+}
+
+/// To replace the pods of a StatefulSet that are stuck on a failed revision.
+fn stuck_pods(to: &mut BTreeSet<Permission>, rendered: &Rendered) {
+    const MAX_PODS: u64 = 16;
+    for set in rendered.objects.iter().filter(|object| object.id.kind == "StatefulSet") {
+        for ordinal in 0..set.body["spec"]["replicas"].as_u64().unwrap_or(1).min(MAX_PODS) {
+            let pod = format!("{}-{ordinal}", set.id.name);
+            add(to, set.id.namespace.as_deref(), &Place::new("", "pods"), Some(&pod), &["delete"]);
+        }
+    }
 }
 
 /// An own component may bind a role that is not in the profile, or have one whose rules [`grants`] cannot list.

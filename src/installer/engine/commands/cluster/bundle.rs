@@ -68,6 +68,11 @@ impl<'a> Source<'a> {
         record::locate(self.cluster, &self.namespace).await.map_err(session::record)
     }
 
+    /// The operator namespace that these recorded values choose.
+    pub(super) fn namespace_of(&self, record: &Record) -> String {
+        record.run.settings.overrides.get(OPERATOR).and_then(Value::as_str).unwrap_or(&self.namespace).to_owned()
+    }
+
     /// The installation's record, if there is one.
     pub(super) async fn record(&self) -> Result<Option<Record>, Failure> {
         let record = record::find(self.cluster, &self.namespace).await.map_err(session::record)?;

@@ -27,6 +27,7 @@ pub(super) async fn add(
     mut recorded: Recorded,
     installed: &BTreeSet<String>,
 ) -> Result<Recorded, Failure> {
+    bko_core::upgrade::pin_defaults(&mut recorded.defaults);
     let bundle = args.bundle(global)?;
     let resolve = |recorded: &Recorded| {
         let mut known = recorded.clone();

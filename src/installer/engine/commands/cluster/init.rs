@@ -19,7 +19,7 @@ use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::platform::NextSteps;
 use crate::cli::{Global, Output, block_on, report, session};
-use crate::cluster::{Event, Reporter};
+use crate::cluster::{Cluster, Event, Reporter};
 use crate::install::phases::Wait;
 use crate::install::{self, Failpoint, Installation, Options};
 
@@ -54,7 +54,13 @@ pub struct InitArgs {
     /// Install even if checks of the cluster fail; their findings become warnings
     #[arg(long)]
     pub skip_checks: bool,
-    /// Kill the process there: intent, apply:N or level:rcN
+    /// If the run fails, keep its changes for debugging instead of returning to the last good revision
+    #[arg(long)]
+    pub keep_failed: bool,
+    /// Whether the run is a step of a restore, which no return undoes.
+    #[arg(skip)]
+    pub is_restore: bool,
+    /// Kill the process there: intent, apply:N, level:rcN or return
     #[arg(long, hide = true, value_name = "POINT")]
     pub stop_after: Option<Failpoint>,
 }
@@ -72,6 +78,8 @@ impl InitArgs {
             choice: ChoiceArgs::default(),
             consents: Consents(install::Scope::default()),
             skip_checks: false,
+            keep_failed: false,
+            is_restore: false,
             stop_after: None,
         }
     }
@@ -181,7 +189,9 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     let scope = args.consents.0.clone();
     let (executables, allowed) =
         (asked.executables.open()?.clone(), options(args.allow, &args.choice, &wanted.rendered)?);
-    let mut options = Options { scope, stop_after, skip_checks, image, executables, ..allowed };
+    let (keep_failed, is_restore) = (args.keep_failed, args.is_restore);
+    let mut options =
+        Options { scope, stop_after, skip_checks, keep_failed, is_restore, image, executables, ..allowed };
     if let Some(air_gap) = air_gap {
         let checked = air_gap
             .check((&cluster, global), (&args.own_image, &asked), (&wanted.values, &wanted.rendered), skip_checks)
@@ -192,8 +202,19 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     let awaited = entry_points.iter().filter(|(_, wait)| *wait != Wait::No);
     options.awaited_later = awaited.map(|(entry, _)| entry.service.clone()).collect();
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
-    let plan = install::init(&cluster, &installation).await.map_err(session::failure)?;
+    let mut checked = None;
+    let check = async {
+        checked = Some(next_steps(&cluster, global, &installation, &wanted.values).await?);
+        Ok::<(), String>(())
+    };
+    let plan = install::init(&cluster, &installation, Box::pin(check)).await.map_err(session::failure)?;
     let (dns_records, instructions) = args.dns.wait(&cluster, &entry_points).await?;
+    // An address that was waited for since the check belongs in the next steps.
+    let next = match checked.filter(|_| installation.options.awaited_later.is_empty()) {
+        Some(next) => Ok(next),
+        None => next_steps(&cluster, global, &installation, &wanted.values).await,
+    };
+    let next = next.map_err(|why| Failure::new(Code::Failed, anyhow::anyhow!("everything is installed, but {why}")))?;
     let Installation { rendered, settings, .. } = installation;
     let (mut fields, mut lines) = (Map::new(), Vec::new());
     let derived = wanted.values.derived();
@@ -201,16 +222,30 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         lines.extend(derived.iter().map(|(name, value)| ("derived", format!("{name}: {value}"))));
         fields.insert("derived".to_owned(), Value::Object(derived.into_iter().collect()));
     }
-    for extension in global.platform.of(&rendered) {
-        let next = (extension.next_steps)(&cluster, &rendered, &wanted.values).await;
-        if !skip_checks && let Some((_, why)) = next.lines.iter().find(|(label, _)| *label == NextSteps::FAILED) {
-            return Err(Failure::new(Code::Failed, anyhow::anyhow!("everything is installed, but {why}")));
-        }
-        fields.extend(next.fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
-        lines.extend(next.lines);
-    }
+    fields.extend(next.fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
+    lines.extend(next.lines);
     lines.extend(global.platform.notices(&wanted.values).into_iter().map(|notice| ("note", notice)));
     lines.extend(instructions.into_iter().map(|line| ("dns", line)));
     let (namespace, counts) = (rendered.operator_namespace, plan.counts());
     Ok(Installed { profile: settings.profile, image: settings.image, namespace, dns_records, fields, counts, lines })
+}
+
+/// The next steps of all installed families, or why one of them cannot work.
+async fn next_steps(
+    cluster: &Cluster,
+    global: &Global,
+    installation: &Installation,
+    values: &Values,
+) -> Result<NextSteps, String> {
+    let mut all = NextSteps::default();
+    for extension in global.platform.of(&installation.rendered) {
+        let next = (extension.next_steps)(cluster, &installation.rendered, values).await;
+        let failed = next.lines.iter().find(|(label, _)| *label == NextSteps::FAILED);
+        if let Some((_, why)) = failed.filter(|_| !installation.options.skip_checks) {
+            return Err(why.clone());
+        }
+        all.fields.extend(next.fields);
+        all.lines.extend(next.lines);
+    }
+    Ok(all)
 }

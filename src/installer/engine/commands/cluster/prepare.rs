@@ -17,7 +17,8 @@ use crate::k3s::plan::Plan;
 #[command(after_long_help = "Run it as root, before or after you install k3s. It disables k3s's Traefik, reserves \
     memory for k3s, lets the kubelet remove unused images earlier and kill single processes that run out of memory, \
     lifts the kernel's restrictions on rootless containers, and adds a timer that restarts k3s once a month to renew \
-    its certificates. Your own settings are kept. If the settings of a running k3s change, it is restarted, and its \
+    its certificates. On a server, another timer runs `cluster upgrade --unattended`, which does nothing until you set \
+    upgrades.automatic. Your own settings are kept. If the settings of a running k3s change, it is restarted, and its \
     pods keep running.")]
 pub struct PrepareArgs {
     /// Print the changes without making them

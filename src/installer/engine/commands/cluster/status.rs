@@ -4,7 +4,10 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use bko_base::error::not_ready;
+use bko_base::object::ObjectId;
+use bko_base::printable;
 use bko_core::plan::{Action, Change, Progress};
+use bko_core::upgrade::{self, Event, Journal, State};
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
@@ -12,6 +15,7 @@ use serde_json::json;
 use super::{LimitArgs, WhereArgs, bundle};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, OutputArgs, report, session};
+use crate::cluster::Cluster;
 use crate::cluster::exported::Exported;
 use crate::install::{self, ComponentStatus, Installation, Status};
 
@@ -51,9 +55,11 @@ pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure
         status.drift.retain_mut(departs_from_export);
     }
     let mut text = text(&status, exported);
+    let upgrade = Upgrade::read(&cluster, &status.namespace).await;
+    text.extend(upgrade.iter().flat_map(Upgrade::lines));
     text.extend(notices.iter().map(|notice| format!("note: {notice}\n")));
     match args.output.output {
-        Output::Json => report::print_json(&Told { status: &status, exported, drill, notices })?,
+        Output::Json => report::print_json(&Told { status: &status, exported, drill, notices, upgrade })?,
         Output::Text if drill => report::print(&format!("{DRILL}\n{text}"))?,
         Output::Text => report::print(&text)?,
     }
@@ -84,6 +90,34 @@ struct Told<'a> {
     drill: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notices: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    upgrade: Option<Upgrade>,
+}
+
+/// What `cluster upgrade` has recorded.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Upgrade {
+    running: Option<Journal>,
+    last_result: Option<Event>,
+}
+
+impl Upgrade {
+    /// `None` also for an account that may not read it, which still gets the rest of the status.
+    async fn read(cluster: &Cluster, namespace: &str) -> Option<Self> {
+        let map = cluster.get(&ObjectId::core("ConfigMap", Some(namespace), upgrade::CONFIG_MAP)).await.ok()??;
+        let state = State::parse(map["data"][upgrade::KEY].as_str()?).ok()?;
+        Some(Self { last_result: state.last_result().cloned(), running: state.running })
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let advice = "if it was interrupted, run `bko-install cluster upgrade`";
+        let running = self.running.iter().map(|Journal { from, to, step, .. }| {
+            format!("from {from} to {to} has not finished, and is {step}; {advice}")
+        });
+        let last = self.last_result.iter().map(|it| format!("{} ({})", it.message, it.time.strftime("%F %R UTC")));
+        running.chain(last).map(|line| format!("upgrade: {}\n", printable::line(&line, usize::MAX))).collect()
+    }
 }
 
 /// The answer where nothing says what shall be there.

@@ -1,4 +1,4 @@
-//! A pod that pulls our image as our workloads will. Only a kubelet knows the registries, mirrors and credentials of
+//! A pod that pulls an image as our workloads will. Only a kubelet knows the registries, mirrors and credentials of
 //! its node, so nothing else can tell. A trial that cannot be made is a warning.
 
 use std::time::Duration;
@@ -24,13 +24,16 @@ const PULLING: Duration = Duration::from_secs(180);
 /// A busy kubelet may pull before it has read a Secret. Its second attempt comes within this time.
 const SECOND_ATTEMPT: Duration = Duration::from_secs(30);
 
+/// No image has this program, so a third party's image is pulled, but none of its code runs.
+const ABSENT_PROGRAM: &str = "/bko-install-only-pulls-this-image";
+
 enum Verdict {
     Pulled,
     Failed { node: String, why: String },
     Unknown(String),
 }
 
-/// Lets one node pull the image. One that is in no registry is tried on the nodes that may lack it.
+/// Lets one node pull our own image. One that is in no registry is tried on the nodes that may lack it.
 pub(in crate::install) async fn run(cluster: &Cluster, wanted: &Installation) -> Result<(), InstallError> {
     let image = &wanted.settings.image;
     let Some(mut trial) = Trial::of(&wanted.rendered, image) else { return Ok(()) };
@@ -52,32 +55,18 @@ pub(in crate::install) async fn run(cluster: &Cluster, wanted: &Installation) ->
     // The scheduler prefers a node that has the image, which would hide those that lack it.
     let suspects = if is_imported { lacking::suspects(&nodes, &trial.pod["spec"], image) } else { Vec::new() };
     if suspects.is_empty() {
-        return attempt(cluster, &trial, image).await;
+        return trial.run(cluster).await;
     }
     for node in suspects {
         trial.pod["spec"]["nodeName"] = node.into();
-        attempt(cluster, &trial, image).await?;
+        trial.run(cluster).await?;
     }
     Ok(())
 }
 
-async fn attempt(cluster: &Cluster, trial: &Trial, image: &str) -> Result<(), InstallError> {
-    let verdict = trial.verdict(cluster).await;
-    let removed = trial.remove(&cluster.for_cleanup()).await;
-    match removed.and(verdict).map_err(InstallError::Apply)? {
-        Verdict::Pulled => {}
-        Verdict::Failed { node, why } => return Err(InstallError::Pull { node, image: image.to_owned(), why }),
-        Verdict::Unknown(why) => {
-            cluster.report(Event::Warning {
-                message: format!("image: cannot determine whether the nodes can pull it: {why}"),
-            });
-        }
-    }
-    Ok(())
-}
-
-struct Trial {
-    /// The path of the operator's namespace.
+/// The pod that pulls one image.
+pub(super) struct Trial {
+    /// The path of its namespace.
     namespace: String,
     pod: Value,
     /// A copy of the pull Secret that the run will write.
@@ -85,6 +74,7 @@ struct Trial {
 }
 
 impl Trial {
+    /// The trial of our own image, in the operator's namespace.
     fn of(rendered: &Rendered, image: &str) -> Option<Self> {
         let namespace = &rendered.operator_namespace;
         let specs =
@@ -93,11 +83,66 @@ impl Trial {
         let (_, like) =
             ours.min_by_key(|(it, _)| (it.id.namespace.as_ref() != Some(namespace), it.id.kind != "Deployment"))?;
         let secret = rendered.objects.iter().find(|object| object.id.kind == "Secret" && object.id.name == PULL_SECRET);
-        let secret = secret.map(|secret| {
-            let (kind, data) = (&secret.body["type"], &secret.body["data"]);
-            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": IMAGE_TRIAL}, "type": kind, "data": data})
-        });
-        Some(Self { namespace: format!("/api/v1/namespaces/{namespace}"), pod: pod(like), secret })
+        let mut trial = Self::new(namespace, like, &like["containers"][0], secret.map(|secret| &*secret.body));
+        trial.pod["spec"]["containers"][0]["args"] = json!(["--version"]);
+        Some(trial)
+    }
+
+    /// The trial of one container of an installed workload, whose new pod spec is `like`.
+    pub(super) fn of_container(
+        namespace: &str,
+        like: &Value,
+        container: &Value,
+        secret: Option<&Value>,
+        node: Option<&str>,
+    ) -> Self {
+        let mut trial = Self::new(namespace, like, container, secret);
+        let spec = &mut trial.pod["spec"];
+        // A service account can bring pull Secrets too.
+        copy(like, spec, &["serviceAccountName"]);
+        if let Some(node) = node {
+            spec["nodeName"] = node.into();
+        }
+        spec["containers"][0]["command"] = json!([ABSENT_PROGRAM]);
+        // It must fit beside the pod that still runs, and a quota may demand limits.
+        spec["containers"][0]["resources"] =
+            json!({"requests": {"cpu": "1m", "memory": "16Mi"}, "limits": {"cpu": "100m", "memory": "32Mi"}});
+        trial
+    }
+
+    /// `secret` is the manifest of a pull Secret that may not be written yet. The pod uses a copy of it.
+    fn new(namespace: &str, like: &Value, container: &Value, secret: Option<&Value>) -> Self {
+        let mut pod = pod(like, container);
+        let mut copied = None;
+        if let Some(secret) = secret {
+            let used = pod["spec"].get_mut("imagePullSecrets").and_then(Value::as_array_mut).into_iter().flatten();
+            for reference in used.filter(|reference| reference["name"] == secret["metadata"]["name"]) {
+                reference["name"] = IMAGE_TRIAL.into();
+            }
+            let mut body = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": IMAGE_TRIAL}});
+            copy(secret, &mut body, &["type", "data", "stringData"]);
+            copied = Some(body);
+        }
+        Self { namespace: format!("/api/v1/namespaces/{namespace}"), pod, secret: copied }
+    }
+
+    /// Fails if the node cannot pull the image.
+    pub(super) async fn run(&self, cluster: &Cluster) -> Result<(), InstallError> {
+        let verdict = self.verdict(cluster).await;
+        let removed = self.remove(&cluster.for_cleanup()).await;
+        match removed.and(verdict).map_err(InstallError::Apply)? {
+            Verdict::Pulled => {}
+            Verdict::Failed { node, why } => {
+                let image = text(&self.pod, "/spec/containers/0/image").to_owned();
+                return Err(InstallError::Pull { node, image, why });
+            }
+            Verdict::Unknown(why) => {
+                cluster.report(Event::Warning {
+                    message: format!("image: cannot determine whether the nodes can pull it: {why}"),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// The collections that it writes to, each with its object.
@@ -175,27 +220,46 @@ impl Trial {
 }
 
 /// A pod that is placed, admitted and pulled for like a workload's, and needs nothing of the installation.
-fn pod(like: &Value) -> Value {
-    let of = &like["containers"][0];
-    let mut container = json!({"name": "trial", "args": ["--version"]});
+fn pod(like: &Value, of: &Value) -> Value {
+    let mut container = json!({"name": "trial"});
     let mut spec =
         json!({"restartPolicy": "Never", "automountServiceAccountToken": false, "enableServiceLinks": false});
-    let copy = |from: &Value, to: &mut Value, fields: &[&str]| {
-        for (field, value) in fields.iter().filter_map(|field| Some((*field, from.get(field)?))) {
-            to[field] = value.clone();
-        }
-    };
     copy(of, &mut container, &["image", "imagePullPolicy", "resources", "securityContext"]);
     copy(like, &mut spec, &["nodeSelector", "tolerations", "securityContext", "imagePullSecrets"]);
     if let Some(affinity) = like.pointer("/affinity/nodeAffinity") {
         spec["affinity"]["nodeAffinity"] = affinity.clone();
     }
-    if let Some(secrets) = spec.get_mut("imagePullSecrets").and_then(Value::as_array_mut) {
-        secrets
-            .iter_mut()
-            .filter(|secret| secret["name"] == PULL_SECRET)
-            .for_each(|it| it["name"] = IMAGE_TRIAL.into());
-    }
     spec["containers"] = json!([container]);
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": IMAGE_TRIAL}, "spec": spec})
+}
+
+fn copy(from: &Value, to: &mut Value, fields: &[&str]) {
+    for (field, value) in fields.iter().filter_map(|field| Some((*field, from.get(field)?))) {
+        to[field] = value.clone();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_party_s_image_is_pulled_with_the_new_login_and_never_run() {
+        let container = json!({
+            "image": "traefik:4", "imagePullPolicy": "Always", "args": ["--serve"], "ports": [{"hostPort": 443}],
+            "securityContext": {"runAsNonRoot": true},
+        });
+        let like = json!({"imagePullSecrets": [{"name": "new"}, {"name": "old"}], "volumes": [{"name": "data"}]});
+        let secret = json!({"metadata": {"name": "new"}, "type": "kubernetes.io/dockerconfigjson", "data": {"a": "b"}});
+        let trial = Trial::of_container("edge", &like, &container, Some(&secret), Some("box"));
+        let (spec, pulling) = (&trial.pod["spec"], &trial.pod["spec"]["containers"][0]);
+        assert_eq!(spec["nodeName"], "box");
+        assert_eq!(spec["imagePullSecrets"], json!([{"name": IMAGE_TRIAL}, {"name": "old"}]));
+        assert_eq!(trial.secret.as_ref().unwrap()["data"], secret["data"]);
+        assert_eq!(pulling["command"], json!([ABSENT_PROGRAM]));
+        for field in ["image", "imagePullPolicy", "securityContext"] {
+            assert_eq!(pulling[field], container[field]);
+        }
+        assert!(spec["volumes"].is_null() && pulling["ports"].is_null() && pulling["args"].is_null());
+    }
 }

@@ -97,12 +97,6 @@ impl<'a> Data<'a> {
         eventually("the app answers behind the edge", page).await.map(drop)
     }
 
-    pub(super) async fn revert_database(&self) -> Result<()> {
-        eventually("the earlier console can use its database", async || self.step(&["revert_database"]).await)
-            .await
-            .map(drop)
-    }
-
     pub(super) async fn backups_open(&self) -> Result<()> {
         self.step(&["backups_open"]).await.map(drop)
     }

@@ -75,9 +75,6 @@ is_whole() {
     "$1" app -a notes redis cli cache -- get counter | grep 41
 }
 
-# The upgrade has migrated the console's database, which the earlier console then refuses.
-revert_database() { with_token admin-token earlier people list || earlier cluster database revert; }
-
 # The dump and the archive of the earlier release, and a new dump beside the earlier one.
 backups_open() {
     current app -a notes pg restore db --as copy

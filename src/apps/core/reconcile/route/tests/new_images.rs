@@ -8,7 +8,7 @@ use crate::api::annotation;
 use crate::update_point::{Pin, UpdatePoint};
 
 /// v1 is live, and its process `db` writes to a volume that has a disk.
-fn running() -> World {
+pub(super) fn running() -> World {
     let db = json!({"image": "hub.example/db:1", "volumes": [{"name": "data", "path": "/data"}]});
     let mut world = World::running(json!({"processes": {"web": {}, "db": db}, "volumes": {"data": {"size": "1Gi"}}}));
     (world.settings.config.backup.url, world.settings.config.backup.volumes) = ("s3://backups".into(), true);
@@ -25,7 +25,7 @@ fn change_tag(world: &mut World, more: Value) {
     world.run();
 }
 
-fn request(world: &World) -> Option<String> {
+pub(super) fn request(world: &World) -> Option<String> {
     world.observed.volumes[0].annotations().get(annotation::BACKUP_AT).cloned()
 }
 
@@ -77,7 +77,7 @@ fn a_volume_that_is_left_out_says_why() {
 }
 
 #[test]
-fn no_backup_holds_up_a_process_without_data_a_config_var_a_rollback_or_an_update() {
+fn no_backup_holds_up_a_process_without_data_a_config_var_a_rollback_or_an_update_without_backup() {
     let mut world = running();
     world.edit(json!({"image": image("2")}));
     world.run();

@@ -11,7 +11,7 @@ use crate::data_kind::{BackupMethod, DataKind};
 
 impl World {
     /// Changes a database, which is made ready if it is new.
-    fn change_database(&mut self, name: &str, patch: Value) {
+    pub(super) fn change_database(&mut self, name: &str, patch: Value) {
         self.change_database_of(AddonKind::Postgres, name, patch);
     }
 
@@ -29,7 +29,7 @@ impl World {
     }
 
     /// As `run`. Returns the requests for a backup.
-    fn proceed(&mut self) -> Vec<String> {
+    pub(super) fn proceed(&mut self) -> Vec<String> {
         let (mut requests, mut has_converged) = (Vec::new(), false);
         for _ in 0..60 {
             let writes = self.plan().writes;
@@ -70,7 +70,7 @@ impl World {
     }
 }
 
-fn streaming() -> Value {
+pub(super) fn streaming() -> Value {
     let log = json!({
         "type": "Log", "status": "True", "reason": "Streaming", "message": "", "lastTransitionTime": "1970-01-01T00:00:00Z",
     });

@@ -3,13 +3,14 @@
 //! In: the real database, and a pass with the rehearsal's metadata. Out: a [`TemporaryServerSpec`], or the
 //! restore's progress. IO: none.
 
-use bko_apps_core::api::{Postgres, Resources};
+use bko_apps_core::api::{MariaDb, Postgres, Resources};
+use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::quantity::Amounts;
 
 use super::copy::Source;
 use super::jobs::Jobs;
 use super::task::{self, Task};
-use crate::dump::job::{CA, Order, URL};
+use crate::dump::job::{CA, Order, Report, URL};
 use crate::job_failure::Failure;
 use crate::jobs::state::ObservedJob;
 use crate::jobs::{Outcome, Progress};
@@ -100,10 +101,31 @@ impl DatabaseToCopy<'_> {
             task.order.announces_end = announces_end;
             jobs.run(pass, &task, true)
         });
+        Load::of(outcome)
+    }
+}
+
+impl Load {
+    fn of(outcome: Result<Outcome<Report>, Failure>) -> Self {
         match outcome {
-            Ok(Outcome::Running(progress)) => Load::Running(progress),
-            Ok(Outcome::Succeeded(report)) => Load::Done(report.name),
-            Err(failure) => Load::Failed(failure),
+            Ok(Outcome::Running(progress)) => Self::Running(progress),
+            Ok(Outcome::Succeeded(report)) => Self::Done(report.name),
+            Err(failure) => Self::Failed(failure),
         }
     }
+}
+
+/// Advances the restore of a MariaDB's newest verified dump into the temporary server at `url`.
+pub(crate) fn load_mariadb(real: &MariaDb, pass: &mut Pass<'_>, jobs: &Jobs, url: String) -> Load {
+    let name = format!("{}-mariadb", job_name(pass));
+    let task = Task::new(pass, &BackupSource::from(real), (name, task::RESTORE), pass.name, Order::default());
+    Load::of(task.and_then(|mut task| {
+        task.files.insert(URL.to_owned(), url);
+        jobs.run(pass, &task, true)
+    }))
+}
+
+/// How much of a node's disk the temporary server of a MariaDB may take.
+pub(crate) fn mariadb_disk_gibibytes(real: &MariaDb) -> u128 {
+    task::disk_gibibytes(BackupSource::from(real).database())
 }

@@ -130,7 +130,9 @@ impl<'a> Run<'a> {
     }
 
     fn ranked(&self, pass: &ResticPass<'_>, job: Job) -> Job {
-        let rank = if self.purpose == Purpose::Restore { Rank::Data } else { Rank::Backup };
+        // A rehearsal's restore must take no node from production.
+        let is_urgent = self.purpose == Purpose::Restore && !pass.source.is_of_rehearsal();
+        let rank = if is_urgent { Rank::Data } else { Rank::Backup };
         preemption::ranked(job, rank.or_preview(pass.method.observed.is_preview), pass.config)
     }
 
@@ -206,7 +208,8 @@ impl<'a> Run<'a> {
             let Order { kind, keeps_data, restore, empties, .. } = self.order.clone();
             let address = SocketAddr::new(ip, PORT).to_string();
             let is_live = self.purpose == Purpose::Backup && !from_snapshot && !self.stops_writers(pass);
-            let order = Order { kind, keeps_data, restore, empties, is_live, address, ..Order::default() };
+            let is_trial = pass.source.is_of_rehearsal();
+            let order = Order { kind, keeps_data, restore, empties, is_live, is_trial, address, ..Order::default() };
             let mut client = pod::client_job(pass, site, self.purpose, (&name, from_snapshot), &order)?;
             if self.stops_writers(pass) && !from_snapshot {
                 client.spec.get_or_insert_default().active_deadline_seconds = Some(writers::deadline_seconds(pass));

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use bko_apps_core::api::{AppPhase, label};
+use bko_apps_core::api::{AppPhase, READY, REHEARSING, label};
 use bko_apps_core::backup_stop::{self, HOLDS_DATABASE, STOPPED_FOR_BACKUP, TIMEOUT};
 use bko_base::condition;
 use bko_workload::fields::MetadataExt as _;
@@ -51,7 +51,11 @@ pub(super) fn note_database(pass: &mut ResticPass<'_>, finding: &str) {
 pub(super) fn stop(pass: &mut ResticPass<'_>, site: &Site) -> Result<Option<String>, Failure> {
     let Some(age) = age(pass) else {
         let status = pass.method.observed.app.as_ref().and_then(|app| app.status.as_ref());
-        if status.is_some_and(|it| it.rolling_since.is_some() || it.phase == Some(AppPhase::Releasing)) {
+        // A rehearsal changes nothing in production, and may be waiting for this backup.
+        let ready = status.and_then(|status| condition::find(&status.conditions, READY));
+        let is_rehearsing = ready.is_some_and(|ready| ready.reason == REHEARSING);
+        let is_releasing = status.is_some_and(|it| it.phase == Some(AppPhase::Releasing)) && !is_rehearsing;
+        if is_releasing || status.is_some_and(|it| it.rolling_since.is_some()) {
             return Ok(Some("waiting for the app's release to finish".into()));
         }
         // Nothing stops a run or a shell, so the app would be down for as long as that lasts.

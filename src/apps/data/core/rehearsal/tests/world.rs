@@ -139,6 +139,11 @@ impl World {
         self.set(pod, json!({"terminated": {"exitCode": code, "startedAt": self.now, "finishedAt": self.now}}), false);
     }
 
+    /// Ends the container of one of our steps with its report.
+    pub(super) fn report(&mut self, pod: &str, report: &Value) {
+        self.set(pod, json!({"terminated": {"exitCode": 0, "message": report.to_string()}}), false);
+    }
+
     fn set(&mut self, pod: &str, state: Value, is_ready: bool) {
         let ready =
             json!({"type": "Ready", "status": if is_ready { "True" } else { "False" }, "lastTransitionTime": self.now});
@@ -176,6 +181,7 @@ impl World {
             }
             (observed.jobs, observed.pods) = (self.listed("Job", PROJECT), self.listed("Pod", PROJECT));
             observed.project.secrets.append(&mut self.listed("Secret", PROJECT));
+            observed.volumes.append(&mut self.listed("Volume", PROJECT));
             observed.loads.all = self.listed("Job", BACKUP_NAMESPACE);
             observed.loads.pods = self.listed("Pod", BACKUP_NAMESPACE);
             let secrets = self.listed::<Value>("Secret", BACKUP_NAMESPACE);
@@ -219,6 +225,7 @@ impl World {
                 }
                 self.made.push(object);
             }
+            Write::Update(volume) if volume["kind"] == "Volume" => self.observed.volumes = vec![read(&volume)],
             other => panic!("{other:?}"),
         }
     }

@@ -2,16 +2,13 @@
 
 use bko_apps_core::api::Recovery;
 use bko_apps_core::data_kind::DataKind;
-use bko_apps_data_core::postgres::Provider;
+use bko_apps_core::restore_point::copied_spec;
 use bko_base::json;
 use serde_json::{Map, Value};
 
 use super::Restore;
 use crate::data::ops::volumes;
 use crate::ops::context::{Outcome, usage};
-
-/// The fields of a spec that a copy does not get.
-const NOT_COPIED: [&str; 5] = ["fromSnapshot", "secretName", "deletionPolicy", "urlFrom", "provider"];
 
 /// Builds the restored object's spec. `original` is the original object's JSON, or null if it has been deleted.
 pub(super) fn build(
@@ -20,19 +17,14 @@ pub(super) fn build(
     restore: &Restore,
     recovery: &Recovery,
 ) -> Outcome<Map<String, Value>> {
-    let mut spec = original["spec"].as_object().cloned().unwrap_or_default();
-    spec.retain(|field, _| !NOT_COPIED.contains(&field.as_str()) && (field != "instances" || restore.keeps_instances));
-    spec.insert("recovery".into(), json::to_value(recovery));
+    let mut spec = copied_spec(kind, original, recovery);
+    spec.retain(|field, _| field != "instances" || restore.keeps_instances);
     // The version of the original is that of its engine, so another engine does not get it.
     let old_engine = original["spec"]["engine"].as_str().unwrap_or("valkey");
     if restore.engine.as_deref().is_some_and(|engine| engine != old_engine) {
         spec.remove("version");
     }
-    // A database gets the server that wrote the dump, even if the default has changed since.
-    let status = &original["status"];
-    let provider = status["provider"].as_str().filter(|name| *name != Provider::External.name());
-    let version = restore.version.as_deref().or(status["version"].as_str().filter(|_| kind.is_database()));
-    let chosen = [("provider", provider), ("engine", restore.engine.as_deref()), ("version", version)];
+    let chosen = [("engine", restore.engine.as_deref()), ("version", restore.version.as_deref())];
     spec.extend(chosen.into_iter().filter_map(|(field, value)| Some((field.to_owned(), Value::from(value?)))));
     if !restore.extensions.is_empty() {
         let old = json::from_value(&original["spec"]["extensions"]).unwrap_or_default();

@@ -132,9 +132,14 @@ impl View {
             Event::PhaseDone { object, .. } => self.phases.finish(object, at),
             Event::DnsRecords { .. } => return Some(event.to_string()),
             Event::UpToDate | Event::Recorded { .. } => {}
-            Event::Image { .. } | Event::Retrying { .. } | Event::Stopping | Event::Warning { .. } => {
-                return Some(event.to_string());
-            }
+            Event::Image { .. }
+            | Event::Retrying { .. }
+            | Event::Returning { .. }
+            | Event::Returned { .. }
+            | Event::ReturnFailed { .. }
+            | Event::NotReturned { .. }
+            | Event::Stopping
+            | Event::Warning { .. } => return Some(event.to_string()),
         }
         None
     }

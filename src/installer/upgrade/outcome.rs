@@ -1,0 +1,96 @@
+//! The one result of a run, as text or JSON, and its exit code.
+
+use bko_base::VERSION;
+use bko_base::error::failed;
+use bko_core::upgrade::{Event, Kind};
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::{Global, Output, report};
+use serde::Serialize;
+
+use super::{Run, now};
+
+/// Why a run has done nothing.
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Idle {
+    UpToDate,
+    Off,
+    Waiting,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Verdict {
+    Idle(Idle),
+    Event(Kind),
+}
+
+#[derive(Serialize)]
+#[serde(tag = "event", rename = "upgrade")]
+pub(super) struct Outcome {
+    pub(super) result: Verdict,
+    pub(super) from: String,
+    pub(super) version: String,
+    pub(super) message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) hint: Option<String>,
+    /// `None` for success.
+    #[serde(skip)]
+    pub(super) code: Option<Code>,
+}
+
+impl From<Event> for Outcome {
+    fn from(event: Event) -> Self {
+        let Event { kind, from, version, message, hint, .. } = event;
+        let code = match kind {
+            Kind::Upgraded => None,
+            Kind::Available => Some(Code::ChangesPending),
+            Kind::Blocked | Kind::NeedsConsent => Some(Code::Refused),
+            _ => Some(Code::Failed),
+        };
+        Self { result: Verdict::Event(kind), from, version, message, hint, code }
+    }
+}
+
+impl Outcome {
+    pub(super) fn idle(why: Idle, message: &str) -> Self {
+        let (from, message) = (VERSION.to_owned(), message.to_owned());
+        Self { result: Verdict::Idle(why), from, version: String::new(), message, hint: None, code: None }
+    }
+
+    pub(super) fn print(self, output: Output, global: &Global) -> Result<(), Failure> {
+        let is_error = self.code.is_some_and(|code| code != Code::ChangesPending);
+        let printed = match output {
+            Output::Json => report::print_json(&self),
+            Output::Text if is_error || global.quiet => Ok(()),
+            Output::Text => report::print(&self.message),
+        };
+        match self.code {
+            None => printed,
+            Some(code) if is_error => Err(Failure { code, hint: self.hint, ..failed(self.message) }),
+            Some(code) => Err(Failure::silent(code)),
+        }
+    }
+}
+
+/// An event of this executable's version, at this time.
+pub(super) fn event(kind: Kind, version: &str, message: &str, hint: Option<&str>) -> Event {
+    Event::new(kind, VERSION, version, message, now()).hint(hint)
+}
+
+impl Run<'_> {
+    /// Ends a run before its first change. The event is recorded if nobody watches the run, or the release is at fault.
+    pub(super) async fn stop(&self, event: Event) -> Result<Outcome, Failure> {
+        let is_release_at_fault = matches!(event.kind, Kind::Failed | Kind::Untrusted);
+        if self.args.unattended || (is_release_at_fault && !self.args.check) {
+            let recorded = self.store.update(|state| {
+                state.record(event.clone());
+                if event.kind == Kind::Failed {
+                    state.mark_failed(&event.version);
+                }
+            });
+            recorded.await?;
+        }
+        Ok(event.into())
+    }
+}

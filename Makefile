@@ -156,6 +156,7 @@ newest-kubernetes: compiled
 
 part-machines: compiled
 	@$(call TIMED,k3s) tests/tools/k3s.sh
+	@$(call TIMED,base images) tests/tools/install.sh bases
 	@$(call TIMED,CSI) tests/tools/install.sh csi
 	@status=0; $(call RUN,machines) || status=1; $(call STEPS,virtual-machine) && exit $$status
 virtual-machine:

@@ -101,7 +101,7 @@ struct Run<'a> {
     args: &'a UpgradeArgs,
     global: &'a Global,
     client: Client,
-    /// That of the installation's record.
+    /// The namespace of the installation's record.
     namespace: String,
     store: Store,
     /// The running executable, which a successful upgrade replaces.

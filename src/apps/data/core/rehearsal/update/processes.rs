@@ -28,7 +28,7 @@ const HINT: &str = "a rehearsal has no network access, so accept it if the app c
 /// Which processes are started.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Scope {
-    /// Those that start before the release command.
+    /// The processes that start before the release command.
     BeforeCommand,
     /// All of them. They must stay healthy, and `rehearsal.command` must then succeed.
     All,

@@ -85,7 +85,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: &str) -> Result<Lo
 /// Takes a lock with a Lease of its own, for a command that runs installers while it holds that lock.
 ///
 /// # Errors
-/// Those of [`take`].
+/// It fails for the same reasons as [`take`].
 pub async fn take_named(
     cluster: &Cluster,
     namespace: &str,

@@ -41,7 +41,7 @@ fn message(world: &World) -> &str {
     &world.status().update.as_ref().unwrap().message
 }
 
-/// Those of `web` and `db`.
+/// The numbers of instances of `web` and `db`.
 fn instances(world: &World) -> [i64; 2] {
     [world.replicas(), world.object("Deployment", "shop-db")["spec"]["replicas"].as_i64().unwrap()]
 }

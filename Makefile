@@ -143,6 +143,7 @@ part-backups: compiled
 part-apps: compiled
 	@$(call TIMED,base images) tests/tools/install.sh bases
 	@$(call TIMED,images of stacks) tests/tools/stacks.sh
+	@$(call TIMED,MCP client) tests/tools/install.sh integrations mcp
 	@$(call RUN,apps)
 
 part-integrations: compiled

@@ -42,7 +42,7 @@ const ORDER: &[&str] = &[
     "Farm project commands:", "logs", "stop", "prune", "rm", "accept", "expiry",
     "One-host farm commands:", "up", "dashboard",
     "Delivery commands:", "pkg", "cell", "store", "migrate",
-    "App commands:", "app",
+    "App commands:", "app", "mcp",
     "Console commands:", "login", "logout", "whoami", "tokens", "members", "teams", "people", "audit",
     "Other commands:", "server", "companion", "completions", "man",
 ];

@@ -1896,6 +1896,9 @@ spec:
                       format: "int64"
                       minimum: 0
                       type: "integer"
+                    reviewUrl:
+                      description: "The dashboard's page on which a person accepts or rejects the release, while it is held."
+                      type: "string"
                   required:
                     - "number"
                     - "phase"
@@ -5069,6 +5072,9 @@ spec:
                     - "number"
                     - "reason"
                   type: "object"
+                limited:
+                  description: "Whether its release is a deployer's. It then copies new backups, and is held if it cannot be carried out."
+                  type: "boolean"
                 live:
                   description: "The release that was live when it was made, and is started beside the candidate."
                   format: "int64"
@@ -5079,6 +5085,25 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                objections:
+                  description: "Why a person must accept that release, whatever is found."
+                  items:
+                    description: "One cause of a verdict."
+                    properties:
+                      fatal:
+                        description: "Whether it fails the rehearsal. Any other can be accepted."
+                        type: "boolean"
+                      message:
+                        description: "For people."
+                        type: "string"
+                      reason:
+                        description: "In one word."
+                        type: "string"
+                    required:
+                      - "message"
+                      - "reason"
+                    type: "object"
+                  type: "array"
                 release:
                   description: "The release that waits for it. Absent for `app rehearse`."
                   format: "int64"
@@ -5121,7 +5146,7 @@ spec:
                       type: "string"
                   type: "object"
                 update:
-                  description: "Whether it tries an update of images: all processes start on copies of the volumes and databases."
+                  description: "Whether it is run like that of an update of images: all processes start on copies of the volumes and databases."
                   type: "boolean"
               required:
                 - "app"

@@ -12,7 +12,7 @@ use bko_apps_install as install;
 use bko_engine::cli::exit;
 use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
 use bko_engine::cli::screen::TerminalArgs;
-use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on};
 use clap::{Args, Subcommand};
 
 use self::agent::Agent;
@@ -41,6 +41,11 @@ pub const APPS: Extension = Extension {
 enum Command {
     #[command(about = ABOUT)]
     App(Box<AppArgs>),
+    /// Serve tools for coding agents over the Model Context Protocol, on standard input and output
+    ///
+    /// The tools use SHPYRD_URL and SHPYRD_TOKEN or the saved sign-in, and never a kubeconfig. They deploy only the
+    /// current folder and folders below it.
+    Mcp,
     /// Internal commands that run in the pods of apps
     #[command(subcommand, hide = true)]
     AppAgent(Box<Agent>),
@@ -84,6 +89,7 @@ impl Run for Command {
     fn run(self, global: &Global) -> ExitCode {
         match self {
             Self::App(args) => args.run(global),
+            Self::Mcp => exit::finish(crate::mcp::serve(global)),
             Self::AppAgent(agent) => agent.run(global),
         }
     }
@@ -92,9 +98,8 @@ impl Run for Command {
 impl Run for AppArgs {
     fn run(self, global: &Global) -> ExitCode {
         let json = self.output.output == Output::Json;
-        let cli = Cli { global: global.clone(), app: self.app, json, terminal: self.terminal };
+        let cli = Cli { global: global.clone(), app: self.app, json, terminal: self.terminal, tool: None };
         let result = block_on(Box::pin(self.verb.run(&cli)));
-        report::failed(self.output.output, &result);
         result.map_or_else(|failure| exit::finish(Err(failure)), ExitCode::from)
     }
 }

@@ -7,6 +7,7 @@
 pub use api::API;
 pub use cli::APPS;
 pub use cluster_backup::BACKUP;
+pub use mcp::reference as mcp_reference;
 
 pub mod api;
 mod cli;
@@ -15,6 +16,7 @@ pub mod data;
 pub mod deploy;
 mod import;
 pub mod logs;
+mod mcp;
 mod monitoring;
 pub mod ops;
 mod previews;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
-use bko_api::{Problem, Reason};
+use bko_api::Problem;
 use bko_api_store::{Database, Loaded, Rehearsed, Summary};
 use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::platform::Run;
@@ -58,9 +58,7 @@ impl Run for Verb {
             Self::Client(verb) => return verb.run(global),
             Self::Database(args) => args,
         };
-        let result = block_on(run(&action, output, global));
-        report::failed(output, &result);
-        exit::finish(result)
+        exit::finish(block_on(run(&action, output, global)))
     }
 }
 
@@ -78,7 +76,7 @@ async fn run(action: &Action, output: Output, global: &Global) -> Result<(), Fai
             let dump = File::open(file).await.with_context(|| format!("cannot read {}", file.display()))?;
             ("Loaded", replaced(database.load(dump, *replace).await)?)
         }
-        Action::Rehearse => return print_rehearsal(&database.rehearse().await.map_err(failure)?, output),
+        Action::Rehearse => return print_rehearsal(&database.rehearse().await?, output),
         Action::Revert => ("Returned to", replaced(database.revert().await)?),
     };
     if output == Output::Json {
@@ -106,14 +104,14 @@ async fn dump(database: &Database, path: &Path) -> Result<Summary, Failure> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let (file, temporary) = tempfile::NamedTempFile::new_in(folder).with_context(unwritten)?.into_parts();
     let mut file = File::from_std(file);
-    let summary = database.dump(&mut file).await.map_err(failure)?;
+    let summary = database.dump(&mut file).await?;
     file.sync_all().await.with_context(unwritten)?;
     temporary.persist_noclobber(path).map_err(|error| error.error).with_context(unwritten)?;
     Ok(summary)
 }
 
 fn replaced(loaded: Result<Loaded, Problem>) -> Result<Summary, Failure> {
-    match loaded.map_err(failure)? {
+    match loaded? {
         Loaded::Replaced { summary, foreign } => {
             warn_of(&foreign);
             report::complain(&format!(
@@ -138,9 +136,4 @@ pub(super) fn warn_of(foreign: &[String]) {
             "warning: the dump's table {table:?} does not belong to the console, and was not loaded"
         ));
     }
-}
-
-fn failure(problem: Problem) -> Failure {
-    let code = if problem.reason == Reason::Refused { Code::Refused } else { Code::Failed };
-    Failure { hint: problem.hint.clone(), ..Failure::new(code, problem) }
 }

@@ -46,6 +46,7 @@ pub fn registry_failure(error: Error) -> Failure {
     let code = match error {
         Error::Taken { .. } => Code::Refused,
         Error::Name(_) => Code::Usage,
+        _ if error.is_temporary() => Code::NotReady,
         _ => Code::Failed,
     };
     Failure { code, hint: error.hint(), error: Some(error.into()) }

@@ -30,7 +30,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bko_backup_cluster::{Installation, InstallationArgs};
-use bko_base::error::{not_ready, refused};
+use bko_base::error::{Reason, because};
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_core::upgrade::{Installed, Kind};
 use bko_engine::cli::exit::{self, Code, Failure};
@@ -66,7 +66,7 @@ pub(crate) struct UpgradeArgs {
     #[arg(long, value_name = "FILE")]
     bundle: Option<PathBuf>,
     /// Print the notes and the plan, and change nothing; exit code 3 when there is a release
-    #[arg(long, alias = "dry-run")]
+    #[arg(long)]
     check: bool,
     /// Upgrade without asking
     #[arg(long, short, conflicts_with = "check")]
@@ -109,15 +109,8 @@ struct Run<'a> {
 }
 
 pub(crate) fn run(args: &UpgradeArgs, global: &Global) -> ExitCode {
-    let result = match block_on(Box::pin(upgrade(args, global))) {
-        Ok(outcome) => outcome.print(args.output.output, global),
-        Err(failure) => {
-            let result = Err(failure);
-            report::failed(args.output.output, &result);
-            result
-        }
-    };
-    exit::finish(result)
+    let outcome = block_on(Box::pin(upgrade(args, global)));
+    exit::finish(outcome.and_then(|outcome| outcome.print(args.output.output, global)))
 }
 
 async fn upgrade(args: &UpgradeArgs, global: &Global) -> Result<Outcome, Failure> {
@@ -172,7 +165,7 @@ async fn locate(client: &Client, args: &UpgradeArgs, global: &Global) -> Result<
 }
 
 fn nothing_installed() -> Failure {
-    not_ready("nothing is installed in this cluster")
+    because(Reason::NotFound, "nothing is installed in this cluster")
         .hint("run `bko-install cluster init`, or choose another cluster with --context")
 }
 
@@ -215,7 +208,8 @@ impl Run<'_> {
         match result {
             Some(outcome) => Ok(outcome),
             None if self.args.unattended => Ok(Outcome::idle(Idle::Waiting, "another upgrade is running")),
-            None => Err(refused("another upgrade is running").hint("`bko-install cluster status` shows its step")),
+            None => Err(because(Reason::TooMany, "another upgrade is running")
+                .hint("`bko-install cluster status` shows its step")),
         }
     }
 

@@ -95,9 +95,7 @@ impl Run for Verb {
             Self::Verify(args) => args,
             Self::Upgrade(args) => return super::upgrade::run(&args, global),
         };
-        let result = block_on(Box::pin(run(&args, global)));
-        bko_engine::cli::report::failed(args.output.output, &result);
-        exit::finish(result)
+        exit::finish(block_on(Box::pin(run(&args, global))))
     }
 }
 

@@ -21,6 +21,7 @@ mod lifetimes;
 mod limits;
 mod links;
 mod matrix;
+mod mcp;
 mod operator;
 mod outages;
 mod people;
@@ -49,6 +50,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         conformance::tests(),
         generated::tests(),
         matrix::tests(),
+        mcp::tests(),
         links::tests(),
         pushes::tests(),
         connection::tests(),

@@ -839,7 +839,7 @@ async fn the_list_shows_what_is_in_the_cluster() {
     assert!(text.contains("client  elsewhere/buildkit-client-certs  issue: there is no such Secret"), "{text}");
     let output = certs(&kubeconfig, &["list", "--operator-namespace", "forbidden"]).await;
     let text = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(output.status.code(), Some(6));
     assert!(text.contains("not allowed to read Secret \"forbidden/buildkit-operator-ca\""), "{text}");
     assert!(text.contains("hint: "), "{text}");
 }

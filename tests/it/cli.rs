@@ -8,6 +8,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod errors;
 mod helm;
 mod missing;
 mod verbs;
@@ -37,32 +38,78 @@ const HEAD: &str = "# Command line\n\n\
     are those of every command. Wherever there is `--output json`, `-o json` and `--json` mean the same. `help VERB`\n\
     is `VERB --help`.\n";
 
-const CODES: [(u8, Option<Code>, &str); 8] = [
-    (0, None, "success"),
-    (1, Some(Code::Failed), "something failed"),
-    (2, Some(Code::Usage), "the command line, a profile or a value is wrong"),
-    (3, Some(Code::ChangesPending), "`cluster plan`, `migrate plan`: there are changes"),
-    (4, Some(Code::NotReady), "not ready, or timed out"),
-    (5, Some(Code::Refused), "refused by a safety brake"),
-    (130, Some(Code::Interrupted), "interrupted by a signal"),
-    (143, None, "`build`: interrupted by SIGTERM"),
+const ERRORS: &str = r#"
+## Errors and exit codes
+
+With `--json`, a command that fails prints one more line on standard output, also for a wrong flag or verb:
+
+```json
+{"event": "failed", "ok": false, "reason": "NotFound", "message": "app \"shop\" does not exist", "exitCode": 7}
+```
+
+Programs read `reason` and `exitCode`, and treat an unknown reason like `Failed`. `message` and the optional `hint` are
+for people. A failed deploy or rehearsal exits with 1, has [its own reason](reasons.md), such as `CrashLoop`, and adds
+the fields of its result, such as `logTail`.
+
+**Only exit code 4 means that waiting and trying again can help.** A change may already have been applied when the
+connection broke, and some commands only gave up waiting, so read the hint before you repeat one.
+
+| Code | Reasons | Meaning |
+|---|---|---|
+"#;
+
+const EXCEPTIONS: &str = "
+The installer's checks before its first write give 1, also for a missing permission, and so does a registry or a proxy
+that refuses. Two kinds of commands do not end with that line:
+
+- A report is the only output, and the exit code is its verdict. These are `cluster plan`, `check`, `status`, `verify`,
+  `backup` and `housekeeping`, `app backups`, `pkg lint` and `pkg run`, `store check`, `migrate plan`, `erase-log` and
+  `audit`. If one cannot make its report, it prints the error instead.
+- `app run`, shells, database clients and `exec` exit with the code of the program that they have started. So do
+  `build` and `bake`, which take `--result-file` instead of `--json`, and have [their own
+  reasons](reasons.md#the-build-command).
+";
+
+const CODES: [(u8, Option<Code>, &str); 11] = [
+    (0, None, "| success"),
+    (1, Some(Code::Failed), "`Failed`, `MethodNotAllowed` | something failed"),
+    (2, Some(Code::Usage), "`Invalid`, `TooLarge` | the command line, a profile or a value is wrong"),
+    (3, Some(Code::ChangesPending), "| `cluster plan`, `migrate plan`: there are changes"),
+    (
+        4,
+        Some(Code::NotReady),
+        "`Unavailable`, `DatabaseUnavailable`, `Timeout`, `TooMany` | not ready, unreachable, busy or timed out",
+    ),
+    (5, Some(Code::Refused), "`Refused`, `Outdated` | the present state or a safety brake does not allow it"),
+    (6, Some(Code::Forbidden), "`Forbidden` | you lack a role or a right"),
+    (7, Some(Code::NotFound), "`NotFound` | an app, an add-on or something else that you named does not exist"),
+    (8, Some(Code::Unauthenticated), "`Unauthenticated` | you are not signed in, or your credential is refused"),
+    (130, Some(Code::Interrupted), "`Interrupted` | interrupted by a signal"),
+    (143, None, "| `build`: interrupted by SIGTERM"),
 ];
 
 /// Every code in the table above; a new one does not compile until it is there.
 fn is_documented(code: Code) -> bool {
     match code {
-        Code::Failed | Code::Usage | Code::ChangesPending | Code::NotReady | Code::Refused | Code::Interrupted => {
-            CODES.iter().any(|(number, of, _)| *of == Some(code) && *number == code as u8)
-        }
+        Code::Failed
+        | Code::Usage
+        | Code::ChangesPending
+        | Code::NotReady
+        | Code::Refused
+        | Code::Forbidden
+        | Code::NotFound
+        | Code::Unauthenticated
+        | Code::Interrupted => CODES.iter().any(|(number, of, _)| *of == Some(code) && *number == code as u8),
     }
 }
 
 fn reference() -> String {
     let mut text = HEAD.to_owned();
-    text.push_str("\n## Exit codes\n\n| Code | Meaning |\n|---|---|\n");
+    text.push_str(ERRORS);
     for (number, _, meaning) in CODES {
         writeln!(text, "| {number} | {meaning} |").unwrap();
     }
+    text.push_str(EXCEPTIONS);
     let mut root = commands::command(&PLATFORM).term_width(100).max_term_width(100);
     root.build();
     describe(&root, &mut text);

@@ -1,6 +1,7 @@
 //! What the installer renders for the edge and the console. `tests/node/apps` runs it.
 
 mod passes;
+mod start;
 
 use std::collections::BTreeSet;
 
@@ -117,7 +118,8 @@ fn the_file_provides_what_routes_name_and_exposes_nothing_else() {
     let last = Vec::from_iter(checks.map(|address| address.unwrap().ends_with("/edge/wake?last=true")));
     assert_eq!(last, [false, false, false, false, false, true]);
     assert_eq!(http["routers"]["api"]["entryPoints"], json!(["admin"]));
-    assert_eq!(http["routers"]["console"]["rule"], "Host(`shpyrd.apps.example.org`)");
+    let console = "HostRegexp(`^shpyrd[.]apps[.]example[.]org[.]?$`) || Host(`none.invalid`)";
+    assert_eq!(http["routers"]["console"]["rule"], console);
     let servers = |router: &str| {
         &http["services"][http["routers"][router]["service"].as_str().unwrap()]["loadBalancer"]["servers"]
     };
@@ -232,7 +234,7 @@ fn connect_is_refused_on_every_entry_point() {
     let router = &dynamic["http"]["routers"]["connect"];
     let guarded = BTreeSet::from_iter(list(&router["entryPoints"]).filter_map(Value::as_str));
     assert_eq!(guarded, settings["entryPoints"].as_object().unwrap().keys().map(String::as_str).collect());
-    assert_eq!([&router["rule"], &router["service"]], ["Method(`CONNECT`)", "noop@internal"]);
+    assert_eq!([&router["rule"], &router["service"]], ["Method(`CONNECT`) || Host(`none.invalid`)", "noop@internal"]);
 }
 
 #[test]

@@ -107,7 +107,7 @@ fn an_api_server_that_is_not_there_is_named() {
     let path = file.path().to_str().unwrap();
     fails(
         &["cluster", "plan", "--kubeconfig", path],
-        1,
+        4,
         &["cannot reach the API server at http://127.0.0.1:1: Connection refused", "hint: "],
     );
 }
@@ -308,7 +308,7 @@ fn a_run_for_programs_ends_with_an_event_that_says_why_it_failed() {
     let output = bko(&["cluster", "init", "-o", "json", "--kubeconfig", path]);
     let out = String::from_utf8(output.stdout).unwrap();
     let event: Value = serde_json::from_str(out.lines().last().unwrap()).unwrap();
-    assert_eq!((&event["event"], &event["exitCode"]), (&json!("failed"), &json!(1)));
+    assert_eq!((&event["event"], &event["exitCode"]), (&json!("failed"), &json!(4)));
     assert!(event["message"].as_str().unwrap().contains("Connection refused"), "{event}");
     assert!(event["hint"].is_string(), "{event}");
 }

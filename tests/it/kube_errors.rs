@@ -111,7 +111,7 @@ async fn who_may_not_is_told_how_to_check() {
     let kubeconfig = kubeconfig(folder.path(), &refusing(403, "no").await, &json!({}));
     for args in &COMMANDS[..2] {
         let (code, said) = run(args, &kubeconfig).await;
-        assert_eq!(code, Some(1), "{said}");
+        assert_eq!(code, Some(6), "{said}");
         let secret = "buildkit-operator/buildkit-operator-token";
         assert!(said.contains(&format!("not allowed to read Secret \"{secret}\"")), "{said}");
         assert!(
@@ -127,7 +127,7 @@ async fn who_may_not_even_ask_for_the_version_is_told_so() {
     let kubeconfig = kubeconfig(folder.path(), &serving(|_| status(403, "anonymous is nobody")).await, &json!({}));
     for args in COMMANDS {
         let (code, said) = run(args, &kubeconfig).await;
-        assert!(code == Some(1) && said.contains("forbids asking for its version: anonymous is nobody"), "{said}");
+        assert!(code == Some(6) && said.contains("forbids asking for its version: anonymous is nobody"), "{said}");
         assert!(said.contains("auth can-i get /version"), "{said}");
     }
 }

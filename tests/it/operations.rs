@@ -42,6 +42,14 @@ fn the_manuals_table_is_that_of_the_routes() {
     crate::reference::is_current(PATH, &want, "operations");
 }
 
+#[test]
+fn the_manuals_tools_are_those_of_the_mcp_server() {
+    let head = "# Tools of the MCP server\n\nThis page is generated from what `bko-install mcp` tells its clients. \
+                [Coding agents](../apps/agents.md) shows how to set it up.";
+    let want = format!("{head}\n\n{}", bko_apps::mcp_reference());
+    crate::reference::is_current("docs/reference/mcp-tools.md", &want, "operations");
+}
+
 /// The filter of the audit trail offers the labels, so a change without one could not be searched for.
 #[test]
 fn every_change_has_a_label_of_its_own() {

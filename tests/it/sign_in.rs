@@ -157,19 +157,19 @@ async fn a_code_outlasts_an_outage_and_leaves_a_private_sign_in_until_logout() {
     home.expect("app whoami --json", &[], 0, r#""email":"a@x.org""#).await;
     home.expect("logout", &[], 0, "Signed out").await;
     assert!(mock.take().pop().unwrap().starts_with("POST /api/logout ") && !home.file().exists());
-    home.expect("whoami --json", &[], 1, r#""message":"you are not signed in""#).await;
+    home.expect("whoami --json", &[], 8, r#""message":"you are not signed in""#).await;
 }
 
 #[tokio::test]
 async fn a_credential_goes_only_to_its_own_console() {
     let (own, other) = (Mock::start(console).await, Mock::start(console).await);
     let home = Home::signed_in(&own).await;
-    home.expect("whoami", &[("SHPYRD_URL", &other.url)], 1, "you are not signed in at").await;
+    home.expect("whoami", &[("SHPYRD_URL", &other.url)], 8, "you are not signed in at").await;
     home.expect("whoami", &[("SHPYRD_TOKEN", TOKEN)], 2, "SHPYRD_URL is not").await;
     home.expect("people list --context production", &[], 2, "do not apply").await;
     assert_eq!([own.take().len(), other.take().len()], [0, 0]);
     // The variables come first. What the server repeats of the token is not shown.
-    home.expect("whoami", &[("SHPYRD_URL", &other.url), ("SHPYRD_TOKEN", "a-canary")], 1, "set SHPYRD_TOKEN").await;
+    home.expect("whoami", &[("SHPYRD_URL", &other.url), ("SHPYRD_TOKEN", "a-canary")], 8, "set SHPYRD_TOKEN").await;
     assert_eq!([own.take().len(), other.take().len()], [0, 1]);
 }
 
@@ -179,7 +179,7 @@ async fn a_sign_in_that_is_refused_or_of_a_later_release_says_how_to_go_on() {
     let home = Home::signed_in(&mock).await;
     let saved = std::fs::read_to_string(home.file()).unwrap();
     std::fs::write(home.file(), saved.replace(TOKEN, "old-canary")).unwrap();
-    home.expect("whoami", &[], 1, &format!("hint: sign in with `bko-install login {}`", mock.url)).await;
+    home.expect("whoami", &[], 8, &format!("hint: sign in with `bko-install login {}`", mock.url)).await;
     std::fs::write(home.file(), saved.replace("\"version\": 1", "\"version\": 2")).unwrap();
     home.expect("app list", &[], 1, "the file has format version 2, which needs a newer bko-install").await;
     home.expect("logout", &[], 0, "Deleted a sign-in").await;
@@ -200,7 +200,7 @@ async fn the_verbs_of_apps_use_the_sign_in_unless_a_flag_names_a_cluster() {
         ("members set ops platform-admin --platform", "POST /api/workspace/grants "),
         ("audit -a blog -n 5", "GET /api/projects/blog/audit?limit=5 "),
     ] {
-        home.expect(line, &[], 1, "you may not").await;
+        home.expect(line, &[], 6, "you may not").await;
         assert!(mock.take()[0].starts_with(start), "{line}");
     }
     home.expect("app info --kubeconfig absent", &[], 1, "absent").await;

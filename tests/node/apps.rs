@@ -2,6 +2,7 @@
 
 mod access;
 mod addons;
+mod agents;
 mod air_gap;
 mod archives;
 mod browser;
@@ -175,6 +176,7 @@ pub(crate) fn tests() -> Vec<Test<Node>> {
         (Part::Machines, 7000, unattended.map(Test::on_k3s).into()),
         (Part::Machines, 14_400, vec![self_upgrade.on_k3s_with(upgrades::SIZE)]),
         (Part::Integrations, 1200, integrations),
+        (Part::Apps, agents::limit(), vec![test!(agents::an_agent_deploys_and_loses_no_data)]),
         (Part::Apps, 1200, repositories),
         (Part::Apps, 1200, vec![test!(stacks::rehearsed_update::a_destructive_image_never_reaches_production)]),
         (Part::Apps, 3000, vec![test!(stacks::compose_files_run_and_come_back)]),

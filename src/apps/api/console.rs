@@ -14,6 +14,7 @@ use bko_apps_core::api::{App, MANAGER, label};
 use bko_apps_core::backup_source::BackupSource;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_core::limited::Rights;
 use bko_apps_core::{preview, project};
 use bko_apps_notify::{Ledger, Stored};
 use bko_base::clock::Clock;
@@ -236,7 +237,12 @@ pub(crate) fn context(call: &Call, name: &str, events: impl Fn(Event) + Send + S
     if let Process::CommandLine(Some(own)) = &console.process {
         return Ok(call.version().map_or_else(|| own.clone(), |version| own.based_on(Some(version))));
     }
-    let ctx = Context::new(console.client.clone(), name, events)?;
+    let mut ctx = Context::new(console.client.clone(), name, events)?;
+    ctx.rights = match signed_in(call) {
+        Some(caller) if !caller.may(Right::Change, Some(name)) => Rights::Deployer,
+        Some(caller) if !caller.may(Right::Manage, Some(name)) => Rights::Developer,
+        _ => Rights::Admin,
+    };
     Ok(ctx.acting_as(signed_in(call).map(|caller| caller.actor().into())).based_on(call.version()))
 }
 

@@ -2,21 +2,26 @@
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use bko_api::Call;
+use bko_apps_core::project;
+use bko_base::mask::{Masker, variables};
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::console::{open, signed_in};
-use crate::api::stream::Item;
-use crate::ops::{Context, Outcome, failed};
+use crate::api::stream::{Item, Line};
+use crate::logs::ops::logs::Entry;
+use crate::ops::{Context, Event, Outcome, failed};
 
 /// Lines of logs that wait for the reader.
 const AHEAD: usize = 8;
@@ -30,6 +35,8 @@ pub(crate) struct Feed {
     has_events: bool,
     /// Whether the reader is in this process. It then gets a problem itself, with the exit code that JSON leaves out.
     is_in_process: bool,
+    /// Hides config vars and other secrets from a deployer, whose logs end up in the transcripts of agents and of CI.
+    masker: Arc<OnceLock<Arc<Masker>>>,
 }
 
 impl Feed {
@@ -38,11 +45,24 @@ impl Feed {
     }
 
     fn new(has_events: bool) -> Self {
-        Self { items: watch::Sender::default(), has_events, is_in_process: false }
+        Self { items: watch::Sender::default(), has_events, is_in_process: false, masker: Arc::default() }
+    }
+
+    /// What is hidden from the reader, once [`feeding`] has returned.
+    pub(crate) fn masker(&self) -> Option<Arc<Masker>> {
+        self.masker.get().cloned()
     }
 
     /// For what is rare, or is followed by [`Self::room`].
-    pub(crate) fn push(&self, item: Item) {
+    pub(crate) fn push(&self, mut item: Item) {
+        if let Some(masker) = self.masker.get()
+            && let Item::Line(Line { text, .. })
+            | Item::Entry(Entry { message: text, .. })
+            | Item::Output { m: text }
+            | Item::Event(Event::Detail(text)) = &mut item
+        {
+            *text = masker.text(text);
+        }
         if self.has_events || !matches!(item, Item::Event(_)) {
             self.items.send_modify(|items| items.push_back(item));
         }
@@ -123,14 +143,37 @@ impl Feed {
 
 /// The project, with its events going into the feed.
 pub(crate) async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
-    let (sink, feed) = (feed.clone(), feed.clone());
+    let (sink, masker, feed) = (feed.clone(), &feed.masker, feed.clone());
     let room = move || {
         let feed = feed.clone();
         async move { feed.room().await }.boxed()
     };
     let ctx = open(call, drop).await?.paced(move |event| sink.push(Item::Event(event)), room);
-    ctx.app().await?;
+    let live = ctx.app().await?.status.and_then(|status| status.live_release);
+    if call.caller.is_limited(&ctx.name) {
+        let config = ctx.get::<Secret>(&project::config_secret(&ctx.name)).await?.unwrap_or_default();
+        let name = ctx.release(live).await?.map(|release| release.spec.env_secret).filter(|name| !name.is_empty());
+        let environment = match name {
+            Some(name) => ctx.get::<Secret>(&name).await?.unwrap_or_default(),
+            None => Secret::default(),
+        };
+        masker.get_or_init(|| Arc::new(masker_of(&config, &environment)));
+    }
     Ok(ctx)
+}
+
+/// The live release's `environment` also has the passwords of add-ons and the installation's variables. Only what looks
+/// secret is hidden of that, so that an error can still name a host.
+fn masker_of(config: &Secret, environment: &Secret) -> Masker {
+    let mut masker = Masker::new([]);
+    for (name, value) in config.data.iter().flatten() {
+        masker.hide_variable(name, &String::from_utf8_lossy(&value.0));
+    }
+    for (name, value) in environment.data.iter().flatten() {
+        let value = String::from_utf8_lossy(&value.0);
+        variables::secrets(name, &value).into_iter().for_each(|secret| masker.hide(secret));
+    }
+    masker
 }
 
 fn line(item: Option<&Item>) -> Vec<u8> {
@@ -167,6 +210,17 @@ mod tests {
         drop(body);
         tokio::time::sleep(KEEP_ALIVE).await;
         assert_eq!(Arc::strong_count(&made), 1);
+    }
+
+    #[test]
+    fn config_vars_and_the_passwords_of_add_ons_are_masked() {
+        let secret = |name: &str, value: &str| {
+            let data = [(name.to_owned(), k8s_openapi::ByteString(value.into()))];
+            Secret { data: Some(data.into()), ..Secret::default() }
+        };
+        let environment = secret("DATABASE_URL", "postgres://app:correct-horse@db.example/shop");
+        let masker = masker_of(&secret("THEME", "yellow"), &environment);
+        assert_eq!(masker.text("yellow: db.example refuses correct-horse"), "***: db.example refuses ***");
     }
 
     #[tokio::test(start_paused = true)]

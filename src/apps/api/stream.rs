@@ -24,6 +24,9 @@ pub(crate) struct Line {
     pub pod: Option<String>,
     /// The text, with the control sequences that were printed.
     pub text: String,
+    /// Whether it does not match the search, and is shown because it is near a line that does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub context: bool,
 }
 
 /// A line of a stream. Without `events`, a log has only its own lines, empty ones, and perhaps a last `problem`.

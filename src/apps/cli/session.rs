@@ -3,12 +3,13 @@
 use std::fmt::Display;
 use std::io::IsTerminal as _;
 use std::path::Path;
+use std::sync::Arc;
 
 use bko_api_client::Invocation;
 use bko_apps_core::validate;
 use bko_base::elapsed;
 use bko_base::printable::{self, printable};
-use bko_engine::cli::exit::Failure;
+use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::screen::{Screen, TerminalArgs};
 use bko_engine::cli::{Global, connect, report};
 use bko_engine::cluster::client::ConnectError;
@@ -20,6 +21,7 @@ use serde_json::Value;
 
 use crate::api::{Backend, Connection};
 use crate::deploy::cli::file;
+use crate::mcp::{self, ToolCall};
 use crate::ops::{Event, Outcome, usage};
 
 /// The flags of every verb.
@@ -29,11 +31,16 @@ pub(crate) struct Cli {
     pub(crate) app: Option<String>,
     pub(crate) json: bool,
     pub(crate) terminal: TerminalArgs,
+    /// The call of `mcp` that runs the verb. It gets the output, and allows no kubeconfig.
+    pub(crate) tool: Option<Arc<ToolCall>>,
 }
 
 impl Cli {
     /// The console, if somebody has signed in and no flag names a cluster.
     fn console(&self) -> Outcome<Option<bko_api_client::Client>> {
+        if self.tool.is_some() {
+            return mcp::console().map(Some);
+        }
         if self.global.kubeconfig.is_some() || self.global.context.is_some() {
             return Ok(None);
         }
@@ -88,7 +95,7 @@ impl Cli {
             // The arrow sets a step apart among plain lines.
             Event::Step(sentence) if is_calm => cli.say(&sentence),
             // What is left behind is said in spite of --quiet.
-            Event::CacheWarning(_) => report::complain(&event.to_string()),
+            Event::CacheWarning(_) => cli.warn(&event.to_string()),
             _ => cli.say(&event.to_string()),
         }
     }
@@ -100,7 +107,25 @@ impl Cli {
 
     /// Progress, on standard error.
     pub(crate) fn say(&self, text: &str) {
-        report::message(&self.global, text);
+        match &self.tool {
+            Some(call) => call.note(text),
+            None => report::message(&self.global, text),
+        }
+    }
+
+    /// The same in spite of `--quiet`.
+    pub(crate) fn warn(&self, text: &str) {
+        match &self.tool {
+            Some(call) => call.note(text),
+            None => report::complain(text),
+        }
+    }
+
+    /// Prints the error of a failed result. A tool has it in its answer, where secrets are masked.
+    pub(crate) fn explain(&self, error: &impl Display) {
+        if self.tool.is_none() {
+            report::complain(&format!("error: {error}"));
+        }
     }
 
     /// Prints a typed result on standard output: as JSON if that was asked for, and otherwise as `text`.
@@ -110,6 +135,10 @@ impl Cli {
 
     /// The result, on standard output.
     pub(crate) fn show(&self, json: &Value, text: &str) -> Outcome {
+        if let Some(call) = &self.tool {
+            call.show(json, text);
+            return Ok(());
+        }
         report::print(&if self.json { printable::json(&json.to_string()) } else { printable(text) })
     }
 }
@@ -119,7 +148,7 @@ fn suggest_login(failure: Failure) -> Failure {
     match (failure.error.as_ref().and_then(anyhow::Error::downcast_ref), &failure.hint) {
         (Some(ConnectError::NoConfiguration), Some(hint)) => {
             let hint = format!("{hint}; or sign in with `bko-install login URL`");
-            failure.hint(hint)
+            Failure { code: Code::Unauthenticated, ..failure.hint(hint) }
         }
         _ => failure,
     }
@@ -145,8 +174,6 @@ pub(crate) fn cell(value: Option<impl Display>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use bko_engine::cli::exit::Code;
-
     use super::*;
 
     #[test]

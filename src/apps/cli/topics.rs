@@ -17,6 +17,7 @@ const TOPICS: [(&str, &[&str]); 8] = [
             "retry",
             "update",
             "promote",
+            "wait",
             "cancel",
             "rehearse",
             "rehearsals",

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use super::session::Cli;
 use crate::data::cli::{addons, safety, tunnel, volumes};
 use crate::deploy::cli::follow::{self, ChangeArgs};
-use crate::deploy::cli::{deploy, init, promote, releases, rollback, store, update};
+use crate::deploy::cli::{deploy, init, promote, releases, rollback, store, update, wait};
 use crate::deploy::ops::order::Order;
 use crate::import::cli as templates;
 use crate::logs::cli::{drains, logs};
@@ -116,6 +116,12 @@ pub(crate) enum Verb {
         "app rehearsals accept r2 -a shop  # Continue the release despite the findings",
     ])]
     Rehearsals(rehearsals::RehearsalArgs),
+    /// Follow a request that was made with --no-wait, and exit as its command would have
+    #[command(examples = [
+        "app wait -a shop  # Follow the newest change or rehearsal to its end",
+        "app wait -a shop --timeout 10m --json  # For CI: exit with 4 if it has not ended after ten minutes",
+    ])]
+    Wait(wait::WaitArgs),
     /// Cancel the build, release or rehearsal that is in progress
     Cancel {
         /// Return as soon as the request is submitted
@@ -314,6 +320,7 @@ impl Verb {
             Self::Logs(args) => logs::run(cli, args).await,
             Self::Drains(verb) => drains::run(cli, verb).await,
             Self::Releases { number } => releases::run(cli, number).await,
+            Self::Wait(args) => wait::run(cli, args).await,
             Self::Cancel { no_wait } => follow::cancel(cli, no_wait).await,
             Self::Rehearsals(args) => rehearsals::run(cli, args).await,
             Self::Rollback(args) => rollback::run(cli, args).await,

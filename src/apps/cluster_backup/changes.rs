@@ -6,9 +6,11 @@ use bko_base::object::Live;
 use serde_json::Value;
 
 use super::adapt::adapt;
+use crate::deploy::ops::follow::awaited::{HANDLE, REHEARSAL_REQUEST};
 
 /// Requests that change nothing themselves.
-const REQUESTS: [&str; 4] = [annotation::REQUEST, annotation::NOTIFIED_AT, annotation::BACKUP_AT, listing::REQUEST];
+const REQUESTS: [&str; 6] =
+    [annotation::REQUEST, HANDLE, REHEARSAL_REQUEST, annotation::NOTIFIED_AT, annotation::BACKUP_AT, listing::REQUEST];
 /// The parts of an App's status that decide what runs after a restore.
 const APP_STATUS: [&str; 7] = [
     "/latestBuild",

@@ -173,6 +173,13 @@ pub mod annotation {
     pub const SETTINGS_OF: &str = "shpyrd.io/settings-of";
     /// On an App: [`crate::settings_file::source::Following`] in JSON. On a Build that is to read the file: its folder.
     pub const SETTINGS_FROM_SOURCE: &str = "shpyrd.io/settings-from-source";
+    /// On an App: the release that was live when a caller with the role `deployer` last asked for a change, or 0.
+    /// On its config vars: such a caller has changed them last. On a Release: it brings a change of such a caller.
+    pub const LIMITED: &str = "shpyrd.io/limited";
+    /// On an App: such a caller has chosen its source or image, so the source's file has no more rights than that.
+    pub const LIMITED_DEPLOY: &str = "shpyrd.io/limited-deploy";
+    /// On an App: the `shpyrd.io/rollback-to` of such a caller.
+    pub const LIMITED_ROLLBACK: &str = "shpyrd.io/limited-rollback";
     /// On a connected App: when its forge has sent a webhook last. Each new value has the forge read again.
     pub const NOTIFIED_AT: &str = "shpyrd.io/notified-at";
     /// On an App: the `shpyrd.io/deployed-at` of a deploy whose Git source is not asked for new commits.

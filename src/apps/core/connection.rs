@@ -115,6 +115,11 @@ pub(crate) fn build_url(config: &Config, app: &str, build: u32) -> Option<String
     Some(format!("{}/ui/apps/{app}/builds/{build}", console_url(config)?))
 }
 
+/// The dashboard's page of a rehearsal.
+pub(crate) fn rehearsal_url(config: &Config, app: &str, rehearsal: u32) -> Option<String> {
+    Some(format!("{}/ui/apps/{app}/rehearsals/{rehearsal}", console_url(config)?))
+}
+
 /// Whether the App's source is its connected branch, so that pushes deploy it.
 pub fn follows(app: &App) -> bool {
     let both = app.spec.connection.as_ref().zip(app.spec.source.as_ref().and_then(|source| source.git.as_ref()));

@@ -38,6 +38,7 @@
 //! | [`mounts`] | volumes that lie where the program does not write |
 //! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
+//! | [`limited`] | what a caller with the role `deployer` may write into an App |
 //! | [`template`] | `${NAME}` in the variables and files of a process |
 //! | [`switches`] | which variables a change of bindings would move to other data |
 //! | `backup_stop`, `image_copy` | the stop of a volume's writers for a backup; the copies of a stack's images |
@@ -84,6 +85,7 @@ pub mod image_copy;
 pub mod job;
 pub mod kinds;
 pub mod launcher;
+pub mod limited;
 pub mod log_lines;
 pub mod mounts;
 pub mod no_cache;

@@ -11,14 +11,17 @@ use bko_base::json;
 use kube_core::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
-use crate::api::annotation::{ACTOR, DEPLOYED_AT, DRY_RUN, RELEASE_NOTE, SETTINGS_FROM_SOURCE, SETTINGS_OF, SUBJECT};
+use crate::api::annotation::{
+    ACTOR, DEPLOYED_AT, DRY_RUN, LIMITED_DEPLOY, RELEASE_NOTE, SETTINGS_FROM_SOURCE, SETTINGS_OF, SUBJECT,
+};
 use crate::api::{App, AppSpec, Build};
 use crate::bindings::AddonKind;
 
 /// The prefix of `spec.basis` in the Builds of `app rehearse`.
 const BASIS_PREFIX: &str = "dry-run/";
 /// The annotations of an App that describe a single deploy.
-const DEPLOY_KEYS: [&str; 6] = [ACTOR, DEPLOYED_AT, RELEASE_NOTE, SETTINGS_FROM_SOURCE, SETTINGS_OF, SUBJECT];
+const DEPLOY_KEYS: [&str; 7] =
+    [ACTOR, DEPLOYED_AT, LIMITED_DEPLOY, RELEASE_NOTE, SETTINGS_FROM_SOURCE, SETTINGS_OF, SUBJECT];
 
 /// The spec and the annotations that a deploy would have given an App.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]

@@ -56,6 +56,12 @@ impl Release {
     pub fn restore_points(&self) -> &[RestorePoint] {
         self.status.as_ref().map_or(&[], |status| &status.restore_points)
     }
+
+    /// The command that returns code and data to the state before this release, if it has a restore point.
+    pub fn undo_command(&self) -> Option<String> {
+        let has_point = self.restore_points().iter().any(|point| point.time.is_some());
+        has_point.then(|| format!("bko-install app rollback --data-before v{}", self.spec.number))
+    }
 }
 
 impl RestorePoint {

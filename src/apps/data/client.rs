@@ -16,7 +16,7 @@ use crate::data::api::addons::{CREATE_RESOURCE, GET_RESOURCE, LIST_RESOURCES};
 use crate::data::ops::addons::Resource;
 use crate::data::ops::addons::spec::NewResource;
 use crate::data::ops::objects::absent;
-use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
+use crate::ops::{Event, Outcome, POLL_INTERVAL, because, failed, instant};
 
 /// The result of polling a volume or an add-on once.
 enum PollResult<T> {
@@ -71,6 +71,11 @@ impl Backend {
             let addon = addon.ok_or_else(|| absent(Postgres.into(), name))?;
             let status = addon.status_as();
             let Some((stage, message)) = upgrade::progress(&status, request) else {
+                if !addon.pending_requests.iter().any(|pending| pending == request) {
+                    let why =
+                        format!("Postgres {name} has no such request for an upgrade, or a later one has replaced it");
+                    return Err(because(Reason::NotFound, why).hint(format!("see `bko-install app pg info {name}`")));
+                }
                 return Ok(PollResult::Waiting("waiting for the controller".into()));
             };
             match (stage, addon.phase.as_str()) {

@@ -11,3 +11,4 @@ pub(crate) mod releases;
 pub(crate) mod rollback;
 pub(crate) mod store;
 pub(crate) mod update;
+pub(crate) mod wait;

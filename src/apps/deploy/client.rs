@@ -159,6 +159,9 @@ mod tests {
         let app = cluster.open("shop", drop).unwrap();
         let problem = app.submit(Order::Config { changes, if_match: None }, None).await.unwrap_err().into_problem();
         // They get as far as the cluster, which is empty.
-        assert_eq!(problem.reason, Reason::Unavailable, "{problem}");
+        assert_eq!(
+            (problem.reason, &*problem.error),
+            (Reason::Refused, "the app platform is not installed in this cluster")
+        );
     }
 }

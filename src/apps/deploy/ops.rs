@@ -8,6 +8,7 @@ pub mod deploy;
 pub(crate) mod follow;
 pub(crate) mod hidden;
 pub(crate) mod image_updates;
+pub(crate) mod limits;
 pub mod order;
 pub(crate) mod promote;
 pub(crate) mod retry;

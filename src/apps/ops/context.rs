@@ -9,6 +9,7 @@ use std::time::Duration;
 use bko_apps_core::api::{App, Build, READY, Release};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE};
+use bko_apps_core::limited::Rights;
 use bko_apps_core::{project, quota_refusal, validate};
 use bko_base::error::Code;
 pub(crate) use bko_base::error::{Failure, Reason, because, failed, refused, usage};
@@ -45,6 +46,8 @@ pub struct Context {
     pub(crate) namespace: String,
     /// Whom a release names as its author.
     pub(crate) actor: Option<String>,
+    /// What its writes may change. With a kubeconfig, only the API server judges that.
+    pub(crate) rights: Rights,
     /// The version that its writes are based on.
     pub(crate) version: Option<String>,
     events: Arc<dyn Fn(Event) + Send + Sync>,
@@ -63,7 +66,13 @@ impl Context {
     pub fn new(client: Client, name: &str, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Self> {
         validate::name(name).map_err(usage)?;
         let (namespace, events) = (project::namespace(name), Arc::new(events));
-        Ok(Self { client, name: name.into(), namespace, actor: None, version: None, events, room: None })
+        let rights = Rights::Admin;
+        Ok(Self { client, name: name.into(), namespace, actor: None, rights, version: None, events, room: None })
+    }
+
+    /// Whether the caller has only the role `deployer`.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.rights == Rights::Deployer
     }
 
     /// The same, on behalf of this actor.
@@ -202,12 +211,22 @@ pub(crate) async fn settings(client: Client) -> Outcome<Config> {
     text.parse().map_err(|fault| failed(format!("ConfigMap {NAMESPACE}/{CONFIG_MAP}: {fault}")))
 }
 
+/// The API server's words for a right that is missing, and for a write that another has overtaken.
+const LACKS_RIGHT: &str = "forbidden: User ";
+const WAS_OVERTAKEN: &str = "the object has been modified";
+
 /// One request, which cannot hang.
 pub(crate) async fn ask<T>(what: impl Display, request: impl Future<Output = kube::Result<T>>) -> Outcome<T> {
     let late = |_| because(Reason::Unavailable, format!("cannot {what}: the API server is not responding"));
     tokio::time::timeout(SILENCE_TIMEOUT / 2, request).await.map_err(late)?.map_err(|error| {
         let why = mistake(&error).unwrap_or_else(|| plain(&error).to_string());
-        let failure = because(reason(&error), format!("cannot {what}: {why}"));
+        let mut failure = because(reason(&error), format!("cannot {what}: {why}"));
+        // The code is not sent over HTTP. So only the user of a kubeconfig gets it, whose own credential is refused.
+        match &error {
+            kube::Error::Api(status) if status.code == 401 => failure.code = Code::Unauthenticated,
+            kube::Error::Api(status) if status.message.contains(LACKS_RIGHT) => failure.code = Code::Forbidden,
+            _ => {}
+        }
         let is_over_quota = matches!(&error, kube::Error::Api(status) if status.message.contains("exceeded quota: "));
         if is_over_quota { failure.hint("see the project's limits with `bko-install app quota`") } else { failure }
     })
@@ -219,9 +238,7 @@ fn mistake(error: &kube::Error) -> Option<String> {
     match (status.code, status.reason.as_str()) {
         (403, _) => quota_refusal::describe(&status.message),
         (409, "AlreadyExists") => Some("the name is already taken".into()),
-        (409, _) if status.message.contains("the object has been modified") => {
-            Some("another client changed it at the same time".into())
-        }
+        (409, _) if status.message.contains(WAS_OVERTAKEN) => Some("another client changed it at the same time".into()),
         (422, _) => {
             let cause = status.details.as_ref()?.causes.first()?;
             let rule = printable::line(broken_rule(&cause.message), 300);
@@ -254,7 +271,8 @@ fn reason(error: &kube::Error) -> Reason {
         404 => Reason::NotFound,
         413 => Reason::TooLarge,
         // It is the console that lacks the right, and not its caller.
-        403 if status.message.contains("forbidden: User ") => Reason::Unavailable,
+        403 if status.message.contains(LACKS_RIGHT) => Reason::Unavailable,
+        409 if status.message.contains(WAS_OVERTAKEN) => Reason::Unavailable,
         403 | 409 => Reason::Refused,
         _ => Reason::Unavailable,
     }
@@ -295,7 +313,7 @@ pub(crate) async fn until<T, F: Future<Output = Outcome<Option<T>>>>(look: impl 
 }
 
 pub(crate) fn outdated(message: impl Display) -> Failure {
-    Failure { code: Code::Refused, ..because(Reason::Outdated, message) }
+    because(Reason::Outdated, message)
 }
 
 pub(crate) fn no_app(name: &str) -> Failure {
@@ -311,7 +329,7 @@ pub(crate) fn no_app(name: &str) -> Failure {
 }
 
 pub(crate) fn not_installed() -> Failure {
-    because(Reason::Unavailable, "the app platform is not installed in this cluster")
+    because(Reason::Refused, "the app platform is not installed in this cluster")
         .hint("install it with `bko-install cluster init --profile apps`, or with `--profile server` on one server")
 }
 
@@ -355,17 +373,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_refusal_of_the_api_server_has_a_reason_and_keeps_its_code() {
-        for (code, message, want) in [
-            (422, "spec.size: Invalid value", Reason::Invalid),
-            (409, "volumes \"data\" already exists", Reason::Refused),
-            (403, "secrets \"a\" is forbidden: exceeded quota", Reason::Refused),
-            (403, "secrets \"a\" is forbidden: User \"console\" cannot get", Reason::Unavailable),
-            (500, "etcd is away", Reason::Unavailable),
+    async fn a_refusal_of_the_api_server_has_a_reason_and_an_exit_code() {
+        for (code, message, want, exit_code) in [
+            (422, "spec.size: Invalid value", Reason::Invalid, Code::Usage),
+            (409, "volumes \"data\" already exists", Reason::Refused, Code::Refused),
+            (403, "secrets \"a\" is forbidden: exceeded quota", Reason::Refused, Code::Refused),
+            (403, "secrets \"a\" is forbidden: User \"console\" cannot get", Reason::Unavailable, Code::Forbidden),
+            (500, "etcd is away", Reason::Unavailable, Code::NotReady),
         ] {
             let status = bko_base::json::from_value(&serde_json::json!({"code": code, "message": message})).unwrap();
             let failure = ask::<()>("write", async { Err(kube::Error::Api(status)) }).await.unwrap_err();
-            assert_eq!(failure.code, Code::Failed);
+            assert_eq!(failure.code, exit_code);
             let said = format!("cannot write: the API server responded with {code}: {message}");
             let problem = failure.into_problem();
             assert_eq!((problem.reason, problem.error), (want, said));

@@ -20,7 +20,7 @@ where
             return Ok(done);
         }
     }
-    Err(because(Reason::Refused, format!("cannot {what}: other clients keep changing it at the same time"))
+    Err(because(Reason::Unavailable, format!("cannot {what}: other clients keep changing it at the same time"))
         .hint("try again"))
 }
 
@@ -81,7 +81,7 @@ mod tests {
         let problem = wins_at(ATTEMPTS + 1).await.unwrap_err().into_problem();
         assert_eq!(
             (problem.reason, &*problem.error),
-            (Reason::Refused, "cannot write: other clients keep changing it at the same time")
+            (Reason::Unavailable, "cannot write: other clients keep changing it at the same time")
         );
     }
 }

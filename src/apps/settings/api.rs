@@ -1,6 +1,6 @@
 //! The settings of an app and of its process types, and config vars from the text of a `.env` file.
 
-use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::need::{DEPLOYER, DEVELOPER, VIEWER};
 use bko_api::{Call, Endpoint, Operation, Right};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ pub(crate) const RESET_PROCESS: Operation<(), (), Submitted> =
         .audited_as("Reset a process type")
         .versioned();
 pub(crate) const IMPORT_CONFIG_VARS: Operation<(), ConfigImport, ImportedConfig> =
-    Operation::post("/api/projects/{project}/secrets/import", "importConfigVars", DEVELOPER)
+    Operation::post("/api/projects/{project}/secrets/import", "importConfigVars", DEPLOYER)
         .summary("Sets the config vars of a `.env` file, in one release.")
         .audited_as("Import config vars")
         .versioned();

@@ -22,7 +22,7 @@ pub use bko_api_core::two_factor::RecoveryFile;
 pub use call::{Call, LONGEST_BODY, refusal};
 pub use endpoint::{Content, Endpoint, Route, Schema};
 pub use log_keeper::{FarmBuild, LogCopy, LogKeeper, LogKeeperSlot};
-pub use need::{Need, authorise, inheriting};
+pub use need::{Need, authorise, inheriting, without_deployer_limits};
 pub use operation::{Download, Lines, Operation, Upload, WebSocket};
 pub use part::{Folder, Host, Part, Projects, Recovery, Running, Site, Sites};
 pub use room::{Place, Room};

@@ -86,6 +86,11 @@ pub trait Projects: Send + Sync {
     fn parent(&self, _project: &str) -> Option<String> {
         None
     }
+
+    /// Whether it is a preview that is known to have no production data. It answers from a cache.
+    fn is_preview_without_data(&self, _project: &str) -> bool {
+        false
+    }
 }
 
 /// Which project is served at a host.

@@ -1,11 +1,13 @@
 //! Requests to one console. IO: HTTP.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bko_api::Operation;
 use bko_api_core::problem::{Problem, Reason};
 use bko_api_core::version::{self, Version};
+use bko_base::network::is_loopback_host;
 use bko_engine::cli::exit::Failure;
 use bko_runtime::http_client::{self, Proxy, USER_AGENT, read_bounded, tls};
 use futures::StreamExt as _;
@@ -33,6 +35,7 @@ const MAX_TOKEN_BYTES: usize = 4096;
 pub struct Client {
     http: reqwest::Client,
     address: Address,
+    authorities: Arc<[u8]>,
     token: Option<String>,
     /// The hint that is shown for a 401 response.
     sign_in: String,
@@ -44,15 +47,17 @@ impl Client {
     /// # Errors
     /// When `authorities` are not valid certificates.
     pub fn new(address: Address, authorities: &[u8]) -> Outcome<Self> {
-        // What is meant for this machine does not leave it, whatever a proxy or a resolver would do.
-        let proxy = if address.is_loopback() { Proxy::Never } else { Proxy::FromEnvironment };
-        let mut builder = http_client::builder(tls::config(authorities).map_err(usage)?, proxy);
-        if let Some(name) = address.name().filter(|_| address.is_loopback()) {
-            let own: [SocketAddr; 2] = [(Ipv4Addr::LOCALHOST, 0).into(), (Ipv6Addr::LOCALHOST, 0).into()];
-            builder = builder.resolve_to_addrs(name, &own);
-        }
-        let http = builder.user_agent(USER_AGENT).connect_timeout(CONNECT_TIMEOUT).build()?;
-        Ok(Self { http, sign_in: format!("sign in with `bko-install login {address}`"), address, token: None })
+        let http = http(address.name(), address.is_loopback(), authorities)?;
+        let sign_in = format!("sign in with `bko-install login {address}`");
+        Ok(Self { http, sign_in, address, authorities: authorities.into(), token: None })
+    }
+
+    /// An HTTP client for an app's host. It trusts the same authorities, has no credential, and follows no redirect.
+    ///
+    /// # Errors
+    /// When the client cannot be built.
+    pub fn visitor(&self, host: &str) -> Outcome<reqwest::Client> {
+        http(Some(host), is_loopback_host(host), &self.authorities)
     }
 
     /// This client with a credential.
@@ -127,6 +132,17 @@ impl Client {
         }
         bko_base::json::from_slice(&body).map_err(|error| unreadable(&self.address, &error))
     }
+}
+
+fn http(name: Option<&str>, is_loopback: bool, authorities: &[u8]) -> Outcome<reqwest::Client> {
+    // What is meant for this machine does not leave it, whatever a proxy or a resolver would do.
+    let proxy = if is_loopback { Proxy::Never } else { Proxy::FromEnvironment };
+    let mut builder = http_client::builder(tls::config(authorities).map_err(usage)?, proxy);
+    if let Some(name) = name.filter(|_| is_loopback) {
+        let own: [SocketAddr; 2] = [(Ipv4Addr::LOCALHOST, 0).into(), (Ipv6Addr::LOCALHOST, 0).into()];
+        builder = builder.resolve_to_addrs(name, &own);
+    }
+    Ok(builder.user_agent(USER_AGENT).connect_timeout(CONNECT_TIMEOUT).build()?)
 }
 
 /// An HTTP request that has not been sent.

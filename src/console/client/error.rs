@@ -52,7 +52,7 @@ pub fn is_temporary(failure: &Failure) -> bool {
 }
 
 pub(crate) fn cut(address: &impl fmt::Display) -> Failure {
-    Failure::new(Code::Failed, Away(format!("the response from {address} was cut off"))).hint("try again")
+    Failure::new(Code::NotReady, Away(format!("the response from {address} was cut off"))).hint("try again")
 }
 
 pub(crate) fn silent(address: &Address) -> Failure {
@@ -70,9 +70,9 @@ pub(crate) fn unreached(address: &Address, error: &reqwest::Error) -> Failure {
         }
         Some(why) => failed(format!("the TLS handshake with {address} failed: {why}"))
             .hint("if this is a port forward, use an http:// address"),
-        None if error.is_connect() => Failure::new(Code::Failed, Away(format!("cannot reach {address}: {why}")))
+        None if error.is_connect() => Failure::new(Code::NotReady, Away(format!("cannot reach {address}: {why}")))
             .hint("check the address, the network and HTTPS_PROXY"),
-        None => Failure::new(Code::Failed, Away(format!("the connection to {address} was interrupted: {why}"))),
+        None => Failure::new(Code::NotReady, Away(format!("the connection to {address} was interrupted: {why}"))),
     }
 }
 

@@ -30,7 +30,7 @@ pub use address::Address;
 pub use client::Client;
 pub use error::{failure, is_temporary, reason};
 pub use request::{Request, Transport};
-pub use saved::find;
+pub use saved::{find, path as sign_in_path};
 pub use session::{Received, Session, SessionInput};
 pub use verbs::{ClusterVerb, Forward, Invocation, VERBS, Verb, browse, has_owner, owner_link, read_secret};
 

@@ -289,6 +289,6 @@ mod tests {
         let mut lines = in_process().call(FAIL, &[]).lines().await.unwrap();
         assert_eq!(lines.next().await.unwrap().unwrap(), 1);
         let last = lines.next().await.unwrap().unwrap_err();
-        assert_eq!((last.code, last.into_problem().line()), (Code::Failed, "away; hint: wait".into()));
+        assert_eq!((last.code, last.into_problem().line()), (Code::NotReady, "away; hint: wait".into()));
     }
 }

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use bko_base::error::{Reason, because};
 use bko_base::{pem, text};
 use serde::{Deserialize, Serialize};
 
@@ -44,8 +45,11 @@ pub fn find() -> Outcome<Option<Client>> {
             .hint("set SHPYRD_URL to the console that issued the token, or unset SHPYRD_TOKEN")),
         (url, None) => match (SignIn::read()?.filter(|saved| url.as_ref().is_none_or(|url| *url == saved.url)), url) {
             (Some(saved), _) => saved.client().map(Some),
-            (None, Some(url)) => Err(failed(format!("you are not signed in at {url}, which is set in SHPYRD_URL"))
-                .hint(format!("sign in with `bko-install login {url}`, or set SHPYRD_TOKEN"))),
+            (None, Some(url)) => {
+                let error = format!("you are not signed in at {url}, which is set in SHPYRD_URL");
+                let hint = format!("sign in with `bko-install login {url}`, or set SHPYRD_TOKEN");
+                Err(because(Reason::Unauthenticated, error).hint(hint))
+            }
             (None, None) => Ok(None),
         },
     }
@@ -75,7 +79,8 @@ pub(crate) fn authorities(file: &Path) -> Outcome<String> {
     if found.is_empty() { Err(usage(format!("{file:?} contains no PEM certificate"))) } else { Ok(found) }
 }
 
-fn path() -> Option<PathBuf> {
+/// Where the sign-in is saved, if there is a configuration folder.
+pub fn path() -> Option<PathBuf> {
     let folder = |name| std::env::var_os(name).map(PathBuf::from).filter(|folder| folder.is_absolute());
     Some(folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")))?.join("bko-install/sign-in.json"))
 }

@@ -19,7 +19,7 @@ mod two_factor;
 use std::process::ExitCode;
 
 use bko_engine::cli::platform::{Run, Verbs};
-use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, exit, report};
+use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, exit};
 use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 
 pub use cluster::Verb as ClusterVerb;
@@ -134,8 +134,6 @@ impl Run for Top {
     fn run(self, global: &Global) -> ExitCode {
         let cli =
             Invocation { global, json: self.output == Output::Json, project: self.project, of_folder: || Ok(None) };
-        let result = block_on(self.verb.run(&cli));
-        report::failed(self.output, &result);
-        exit::finish(result)
+        exit::finish(block_on(self.verb.run(&cli)))
     }
 }

@@ -37,9 +37,11 @@ impl Console {
 
     /// The caller with the roles that hold in this project.
     pub(crate) fn within(&self, caller: Caller, project: Option<&str>) -> Caller {
-        match project.zip(self.parent(project)) {
-            Some((project, parent)) => bko_api::inheriting(caller, project, &parent),
-            None => caller,
+        let Some((project, parent)) = project.zip(self.parent(project)) else { return caller };
+        let caller = bko_api::inheriting(caller, project, &parent);
+        if self.projects.as_ref().is_some_and(|projects| projects.is_preview_without_data(project)) {
+            return bko_api::without_deployer_limits(caller, project);
         }
+        caller
     }
 }

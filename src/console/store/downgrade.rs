@@ -72,6 +72,8 @@ pub(crate) async fn downgrade(
 async fn replace_tables(settings: &Settings, client: &Client, files: &[schema::File]) -> Outcome<Vec<String>> {
     let migrations = migration_transactions(client, files.len()).await?;
     let has_dump = kept::latest(client, files.len()).await? == Some(files.len() as i64);
+    let lowered =
+        if files.len() < schema::FIRST_WITH_DEPLOYERS { formats::lower_deployers(client).await? } else { None };
     load::make_tables(client, files).await?;
     let mut saved = None;
     if has_dump {
@@ -81,7 +83,7 @@ async fn replace_tables(settings: &Settings, client: &Client, files: &[schema::F
         run(client, &format!("TRUNCATE {}", dump::names(&dump::tables(client).await?))).await?;
     }
     let losses = match attempt(client, keep_changes(client, &migrations, saved.as_ref())).await? {
-        Ok(losses) => losses,
+        Ok(losses) => losses.into_iter().chain(lowered).collect(),
         Err(problem) => vec![fall_back_to_dump(client, saved.as_ref(), &problem).await?],
     };
     for statement in UNDUMPED {

@@ -32,6 +32,8 @@ pub(crate) static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
 pub(crate) const FIRST_WITH_TOTP_KEYS: usize = 2;
 /// The last version whose console cannot decrypt those keys.
 pub(crate) const LAST_WITH_PLAIN_TOTP_KEYS: usize = 2;
+/// The first version that has the role `deployer`.
+pub(crate) const FIRST_WITH_DEPLOYERS: usize = 6;
 
 /// How long the lock of a console that was killed holds the others back.
 const LOCK: Duration = Duration::from_secs(10);
@@ -91,8 +93,15 @@ mod tests {
         };
         assert_eq!(
             migrations(&FILES).iter().map(facts).collect::<Vec<_>>(),
-            ["aebfc1e53138ea93", "d676382da4f64da0", "ccc6f0aca47b95cf", "7a283e1b3849c7d6", "35a4bc1d8c1005c6"]
-                .map(|checksum| (1, checksum.to_owned()))
+            [
+                "aebfc1e53138ea93",
+                "d676382da4f64da0",
+                "ccc6f0aca47b95cf",
+                "7a283e1b3849c7d6",
+                "35a4bc1d8c1005c6",
+                "7da77bb0d0270bdd"
+            ]
+            .map(|checksum| (1, checksum.to_owned()))
         );
     }
 }

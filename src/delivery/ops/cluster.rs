@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use bko_base::error::{Problem, Reason};
 use bko_delivery_core::api::PackageDeployment;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{ApiResource, DynamicObject, ListParams};
@@ -24,6 +25,10 @@ pub trait Clusters: Sync {
     async fn connect(&self, context: Option<String>) -> Result<Client, Failure>;
 }
 
+fn unanswered() -> anyhow::Error {
+    Problem::new(Reason::Unavailable, "the API server is not responding").into()
+}
+
 pub(super) fn deployments(client: &Client, namespace: &str) -> Api<PackageDeployment> {
     Api::namespaced(client.clone(), namespace)
 }
@@ -32,7 +37,7 @@ pub(super) fn deployments(client: &Client, namespace: &str) -> Api<PackageDeploy
 pub async fn find(client: &Client, namespace: &str, name: &str) -> Result<Option<PackageDeployment>, Failure> {
     let found = match tokio::time::timeout(READ_TIMEOUT, deployments(client, namespace).get_opt(name)).await {
         Ok(found) => found.map_err(plain),
-        Err(_) => Err(anyhow!("the API server is not responding")),
+        Err(_) => Err(unanswered()),
     };
     Ok(found.with_context(|| format!("cannot read PackageDeployment \"{namespace}/{name}\""))?)
 }
@@ -67,7 +72,7 @@ pub(super) async fn list(
     let listed = match tokio::time::timeout(READ_TIMEOUT, api.list(&params)).await {
         Ok(Err(kube::Error::Api(status))) if status.code == 404 => Err(anyhow!("delivery is not installed")),
         Ok(listed) => listed.map_err(plain),
-        Err(_) => Err(anyhow!("the API server is not responding")),
+        Err(_) => Err(unanswered()),
     };
     Ok(listed.with_context(|| format!("cannot list {}", kind.plural))?.items)
 }

@@ -31,9 +31,7 @@ pub struct DashboardArgs {
 /// # Errors
 /// No farm runs here, or it serves no dashboard.
 pub fn run(args: &DashboardArgs, global: &Global) -> Result<(), Failure> {
-    let link = block_on(link(&args.state, global));
-    report::failed(args.output.output, &link);
-    let link = link?;
+    let link = block_on(link(&args.state, global))?;
     if args.output.output == Output::Json {
         return report::print_json(&link);
     }

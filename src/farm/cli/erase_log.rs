@@ -3,7 +3,7 @@
 use bko_base::error::{failed, usage};
 use bko_base::printable::printable;
 use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::{Global, OutputArgs, block_on, report};
+use bko_engine::cli::{Global, OutputArgs, block_on};
 use bko_farm_dashboard::{ERASE_FARM_BUILD_LOG, EraseRequest, Erased, LONGEST_REASON};
 use clap::Args;
 use serde_json::json;
@@ -51,9 +51,7 @@ fn check_reason(given: &str) -> Result<(), Failure> {
 /// # Errors
 /// There is no farm to ask, it refuses, or an app's copy of the log is left.
 pub fn run(args: &EraseLogArgs, global: &Global) -> Result<(), Failure> {
-    let erased = block_on(erase(args, global));
-    report::failed(args.output.output, &erased);
-    let erased = erased?;
+    let erased = block_on(erase(args, global))?;
     print::result(args.output, global, &json!(erased), &printable(&erased.message))?;
     if erased.is_copy_left { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
 }

@@ -115,9 +115,7 @@ struct Emptied {
 /// # Errors
 /// The cluster has no farm, or it cannot be read.
 pub fn run(args: &ExpiryArgs, global: &Global) -> Result<(), Failure> {
-    let preview = block_on(ask(args, global));
-    report::failed(args.output.output, &preview);
-    let preview = preview?;
+    let preview = block_on(ask(args, global))?;
     if args.output.output == Output::Json {
         return report::print(&printable::json(&serde_json::to_string_pretty(&preview)?));
     }

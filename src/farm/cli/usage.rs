@@ -66,9 +66,7 @@ pub struct UsageArgs {
 /// # Errors
 /// There is no history to ask, or it refuses the question.
 pub fn run(args: &UsageArgs, global: &Global) -> Result<(), Failure> {
-    let found = block_on(ask(args, global));
-    report::failed(args.output.output, &found);
-    let found = found?;
+    let found = block_on(ask(args, global))?;
     if args.output.output == Output::Json {
         return report::print(&printable::json(&serde_json::to_string_pretty(&found)?));
     }

@@ -44,8 +44,7 @@ pub(crate) async fn act(api: &Api<BuildProject>, key: &str, act: Act, settings: 
         let handle = plan.discard.map(|discard| Handle::new(&before, &discard).to_string());
         return Ok(Acted { message: plan.message.to_owned(), handle });
     }
-    let problem = Problem::new(Reason::Refused, "the project keeps being changed at the same time").hint("try again");
-    Err(bko_api_client::failure(problem))
+    Err(Problem::new(Reason::Unavailable, "the project keeps being changed at the same time").hint("try again").into())
 }
 
 /// The project as it was written, or `None` if it had changed since it was read.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_base::error::{Failure, Problem, Reason, failed};
+use bko_base::error::{Failure, Problem, Reason, failed, not_ready};
 use bko_engine::cluster::client::plain;
 use bko_farm_core::api::BuildProject;
 use kube::Api;
@@ -17,7 +17,7 @@ pub(super) async fn get(api: &Api<BuildProject>, key: &str) -> Result<Option<Bui
 
 pub(super) async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, Failure> {
     let answer = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
-    answer.map_err(|_| failed("the API server is not responding"))
+    answer.map_err(|_| not_ready("the API server is not responding"))
 }
 
 /// A failed request, after `what` could not be done.

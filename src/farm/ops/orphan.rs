@@ -30,8 +30,8 @@ pub(super) async fn remove(client: &kube::Client, namespace: &str, key: &Project
         Err(error) => return Err(objects::failure(&error, format!("cannot request the removal of the cache {key}"))),
     };
     let acted = acts::act(&api, key.as_str(), Act::Remove, &Settings::default()).await;
-    // After a refusal, a build is using the project.
-    if is_ours && acted.as_ref().is_err_and(|failure| failure.code != Code::Refused) {
+    // After a refusal a build is using the project, and after a conflict or a timeout one may be.
+    if is_ours && acted.as_ref().is_err_and(|failure| !matches!(failure.code, Code::Refused | Code::NotReady)) {
         let _ = in_time(api.delete(key.as_str(), &DeleteParams::default())).await;
     }
     acted

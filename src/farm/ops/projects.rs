@@ -11,6 +11,7 @@ use bko_farm_core::clones::order;
 use bko_farm_core::project::{self, Known};
 use bko_farm_core::provisioner::project::{Detail, Page, Summary};
 use bko_farm_core::settings::Settings;
+use bko_runtime::http_client::HttpError;
 use futures::{Stream, stream};
 use jiff::Timestamp;
 use kube::Api;
@@ -18,7 +19,7 @@ use kube::api::ListParams;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{hints, host};
-use crate::client::Api as RoutingApi;
+use crate::client::{Api as RoutingApi, ApiError};
 use crate::host::layout::Layout;
 
 /// How long one answer of the routing API may take.
@@ -75,11 +76,18 @@ async fn ask(api: &RoutingApi, path: &str) -> Result<Page, Failure> {
         Ok(Err(error)) => error,
         Err(late) => {
             let what = format!("no response from {} within {LIST_TIMEOUT:?}", api.base);
-            return Err(anyhow::Error::new(late).context(what).into());
+            return Err(Failure::new(Code::NotReady, anyhow::Error::new(late).context(what)));
         }
     };
     let hint = hints::hint(&error, api.token.shown());
-    let failure = Failure::new(Code::Failed, anyhow::Error::new(error).context(format!("cannot query {}", api.base)));
+    let code = match &error {
+        ApiError::Http(HttpError::Resolve { .. } | HttpError::Connect { .. }) => Code::NotReady,
+        ApiError::Refused { status, .. } if matches!(status.as_u16(), 429 | 502..=504) => Code::NotReady,
+        ApiError::Refused { status, .. } if status.as_u16() == 401 => Code::Unauthenticated,
+        ApiError::Refused { status, .. } if status.as_u16() == 403 => Code::Forbidden,
+        _ => Code::Failed,
+    };
+    let failure = Failure::new(code, anyhow::Error::new(error).context(format!("cannot query {}", api.base)));
     Err(Failure { hint, ..failure })
 }
 

@@ -1,6 +1,6 @@
 //! Reads the Secrets of an installation.
 
-use bko_base::error::failed;
+use bko_base::error::{Reason, because, failed};
 use bko_base::names::object_name;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cluster::client::plain;
@@ -25,7 +25,7 @@ pub(super) fn refused(verb: &str, namespace: &str, name: &str, error: &kube::Err
     let what = format!("{} Secret \"{namespace}/{name}\"", if verb == "get" { "read" } else { "write" });
     if matches!(error, kube::Error::Api(status) if status.code == 403) {
         let hint = format!("check with: kubectl --namespace {namespace} auth can-i {verb} secret/{name}");
-        return failed(format!("not allowed to {what}")).hint(hint);
+        return because(Reason::Forbidden, format!("not allowed to {what}")).hint(hint);
     }
     plain(error).context(format!("cannot {what}")).into()
 }

@@ -3,7 +3,7 @@
 //! In: paths and objects. Out: objects as JSON, because an archive must keep the fields that our types do not know.
 
 use anyhow::{Context as _, Result, anyhow};
-use bko_base::error::Failure;
+use bko_base::error::{Code, Failure};
 use bko_base::json;
 pub(crate) use bko_base::names::BACKUP_MANAGER as MANAGER;
 use bko_runtime::requests::{Answer, Requests};
@@ -128,7 +128,7 @@ pub(crate) fn explained(failure: Failure) -> Failure {
     let steps = error.chain().take(at).map(|step| step.to_string());
     let error = anyhow!(Vec::from_iter(steps.chain([why])).join(": "));
     let again = "run the same command again once `bko-install cluster check` can reach the cluster";
-    Failure { code: failure.code, error: Some(error), hint: failure.hint.or_else(|| Some(again.into())) }
+    Failure { code: Code::NotReady, error: Some(error), hint: failure.hint.or_else(|| Some(again.into())) }
 }
 
 #[cfg(test)]

@@ -110,6 +110,11 @@ pub(crate) async fn run(args: &BackupArgs, contributors: &[Contributor], global:
             crate::flags::require_linux()?;
             backup.of_folder(folder).await?
         }
+        // Exit code 4 ends the nightly Job, which should try again after an outage.
+        None if args.nightly => backup.noted().await.map_err(api::explained).map_err(|failure| match failure.code {
+            Code::NotReady => Failure { code: Code::Failed, ..failure },
+            _ => failure,
+        })?,
         None => backup.noted().await?,
     };
     written.print(args.output.output, global)?;

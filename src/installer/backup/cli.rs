@@ -48,19 +48,15 @@ pub enum Verb {
 impl Verb {
     /// Runs it for these families.
     pub fn run(self, contributors: &'static [Contributor], global: &Global) -> ExitCode {
-        let (output, result) = match self {
-            Self::Setup(args) => (args.output(), until_signal(setup::run(&args, contributors, global))),
-            Self::Backup(args) => (args.output.output, until_signal(backup::run(&args, contributors, global))),
-            Self::Backups(args) => (args.output.output, until_signal(backups::run(&args, global))),
-            Self::BackupKey(args) => (args.output.output, until_signal(key::run(&args, global))),
-            Self::BackupLocation(args) => {
-                (args.output(), until_signal(location::command::run(&args, contributors, global)))
-            }
-            Self::RecoveryFile(args) => (args.output.output, until_signal(recovery::run(&args, global))),
-            Self::Restore(args) => (args.output(), until_signal(restore::run(&args, contributors, global))),
-        };
-        report::failed::<()>(output, &result);
-        exit::finish(result)
+        exit::finish(match self {
+            Self::Setup(args) => until_signal(setup::run(&args, contributors, global)),
+            Self::Backup(args) => until_signal(backup::run(&args, contributors, global)),
+            Self::Backups(args) => until_signal(backups::run(&args, global)),
+            Self::BackupKey(args) => until_signal(key::run(&args, global)),
+            Self::BackupLocation(args) => until_signal(location::command::run(&args, contributors, global)),
+            Self::RecoveryFile(args) => until_signal(recovery::run(&args, global)),
+            Self::Restore(args) => until_signal(restore::run(&args, contributors, global)),
+        })
     }
 }
 
@@ -74,6 +70,7 @@ fn until_signal(work: impl Future<Output = Result<(), Failure>>) -> Result<(), F
             _ = terminate.recv() => {}
         }
         report::complain("interrupted; run the same command again");
+        let _ = exit::finish(Err(Failure::silent(Code::Interrupted)));
         std::process::exit(Code::Interrupted as i32)
     })
 }

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_backup::owner::{NotOwner, Writer};
 use bko_backup::{Addressing, Credentials, Place, S3Settings};
-use bko_base::error::{Failure, not_ready};
+use bko_base::error::{Failure, Reason, because};
 use bko_base::names::OPERATOR_NAMESPACE;
 use bko_base::object::Live;
 use bko_core::manifest::export::Recipe;
@@ -220,7 +220,7 @@ pub(crate) async fn find(client: &Client, global: &Global, namespace: Option<&st
 /// As [`find`], where there has to be one.
 pub(crate) async fn expect(client: &Client, global: &Global, namespace: Option<&str>) -> Result<Found, Failure> {
     find(client, global, namespace).await?.ok_or_else(|| {
-        not_ready("nothing is installed in this cluster")
+        because(Reason::NotFound, "nothing is installed in this cluster")
             .hint("choose another cluster with --context; to read backups without an installation, use --from")
     })
 }

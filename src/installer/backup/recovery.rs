@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use bko_base::error::{Failure, not_ready, refused, usage};
+use bko_base::error::{Failure, Reason, because, refused, usage};
 use bko_engine::cli::{Global, Output, OutputArgs, connect, report};
 use kube::Client;
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ pub(crate) async fn run(args: &RecoveryFileArgs, global: &Global) -> Result<(), 
     let installation = installed(global, &args.installation).await?;
     let location = installation.text("backup.url");
     if !installation.rendered.families.contains("backup") {
-        return Err(not_ready("the installation has no backup location, and so no key")
+        return Err(refused("the installation has no backup location, and so no key")
             .hint("set one with `bko-install cluster backup-location URL`"));
     }
     if !write(&installation, &args.to).await? {
@@ -102,9 +102,9 @@ pub async fn recovery_text(client: &Client, namespace: &str) -> anyhow::Result<O
 
 async fn installed(global: &Global, args: &InstallationArgs) -> Result<Installation, Failure> {
     let found = Installation::installed(&connect::connect(global).await?, global, args).await?;
-    found
-        .map(|(installation, _)| installation)
-        .ok_or_else(|| not_ready("nothing is installed in this cluster").hint("choose another cluster with --context"))
+    found.map(|(installation, _)| installation).ok_or_else(|| {
+        because(Reason::NotFound, "nothing is installed in this cluster").hint("choose another cluster with --context")
+    })
 }
 
 pub(crate) async fn write(installation: &Installation, path: &Path) -> Result<bool, Failure> {

@@ -17,7 +17,7 @@ mod layout;
 mod push;
 mod write;
 
-use bko_base::error::Failure;
+use bko_base::error::{Code, Failure};
 
 pub use archive::{Archive, Part};
 pub(crate) use draft::Draft;
@@ -44,5 +44,6 @@ fn registry_failure(message: String, host: &str, error: bko_registry::Error) -> 
         }
         _ => "run the same command again to continue".to_owned(),
     };
-    Failure::from(anyhow::Error::new(error).context(message)).hint(hint)
+    let code = if error.is_temporary() { Code::NotReady } else { Code::Failed };
+    Failure::new(code, anyhow::Error::new(error).context(message)).hint(hint)
 }

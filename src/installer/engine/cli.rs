@@ -24,6 +24,7 @@ use clap::Args;
 pub use examples::Examples;
 use exit::Failure;
 pub use output::{Output, OutputArgs};
+pub(crate) use output::{asks_for_json, mentions_json};
 use platform::Platform;
 
 /// Options that every command takes.

@@ -19,7 +19,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _, Subcommand};
 
 use crate::cli::platform::{Platform, Roles, Run, Verbs};
-use crate::cli::{Global, exit, linux};
+use crate::cli::{Global, asks_for_json, exit, linux, mentions_json};
 
 const CLUSTER: &str = "cluster";
 const SERVER: &str = "server";
@@ -73,7 +73,10 @@ impl Run for Verb {
 /// prints `version` after the name.
 pub fn run(platform: &'static Platform, version: &'static str, words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
+    exit::set_json(mentions_json(&words));
     let matches = parse(platform, version, &words).unwrap_or_else(|error| exit_with(platform, &words, &error));
+    // Only the parser knows that the flag of `app run jq --json` is not ours.
+    exit::set_json(asks_for_json(&matches));
     let roles = roles(platform, first_role(&words));
     dispatch(platform, roles, &matches)
         .unwrap_or_else(|error| exit_with(platform, &words, &error.format(&mut command(platform))))
@@ -88,7 +91,7 @@ fn exit_with(platform: &Platform, words: &[OsString], error: &clap::Error) -> ! 
     if let Some((owner, verb, rest)) = found.filter(|_| error.use_stderr()) {
         (owner.refused)(verb, rest, error);
     }
-    error.exit()
+    exit::with_usage(error)
 }
 
 /// To clap, help and the version are errors too.

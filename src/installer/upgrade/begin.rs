@@ -156,8 +156,12 @@ async fn upgradable(run: &Run<'_>, values: &Values) -> Result<Result<Installed, 
     let names_image = |flag: &String| matches!(flag.split('=').next(), Some("--image" | "--push-image" | "--registry"));
     let is_own_image = values.image_source() == Some(&Source::Executable);
     if !is_own_image && !run.args.init_flags.iter().any(names_image) {
-        let hint = "run `bko-install cluster upgrade -- --push-image REPOSITORY`, which later upgrades remember, or name \
-                    the release's image with `-- --image REF`";
+        let hint = if run.args.bundle.is_some() {
+            "name the registry for the bundle's images at the end of the command: `-- --registry HOST`"
+        } else {
+            "run `bko-install cluster upgrade -- --push-image REPOSITORY`, which later upgrades remember, or name the \
+             release's image with `-- --image REF`"
+        };
         return refusal("the installation names its own image, which the release cannot supply", hint);
     }
     Ok(Ok(installed))
@@ -176,7 +180,11 @@ async fn refuse_release(run: &Run<'_>, version: &str, error: release::Error) -> 
         ErrorKind::Unreachable | ErrorKind::InvalidList | ErrorKind::Local => Kind::Blocked,
     };
     let message = format!("{VERSION} still runs, and was not upgraded: {}", error.problem.error);
-    run.stop(event(kind, version, &message, error.problem.hint.as_deref())).await
+    let mut outcome = run.stop(event(kind, version, &message, error.problem.hint.as_deref())).await?;
+    if error.problem.exit_code() == Code::NotReady {
+        outcome.code = Some(Code::NotReady);
+    }
+    Ok(outcome)
 }
 
 /// Prints the notes or the plan. In JSON, standard output has only the result.
@@ -212,7 +220,8 @@ impl Candidate<'_> {
             return run.stop(obstacle).await;
         }
         if args.check {
-            let message = format!("`bko-install cluster upgrade` upgrades from {VERSION} to {version}");
+            let named = named(run, &version);
+            let message = format!("`bko-install cluster upgrade{named}` upgrades from {VERSION} to {version}");
             return Ok(event(Kind::Available, &version, &message, None).into());
         }
         if args.unattended {

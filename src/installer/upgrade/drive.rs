@@ -86,7 +86,8 @@ async fn apply(run: &Run<'_>, folder: &Folder) -> Result<(), Setback> {
     let words = ["init", "--keep-failed", "--wait-dns=false", "--json", timeout.as_str()];
     let init = run.install_verb(&folder.release(), &words, &flags).await;
     // Another installer is running, or the cluster has changed since the plan and now needs a consent.
-    let blame: fn(String) -> Setback = if init.has_code(Code::Refused) { Setback::Other } else { Setback::Release };
+    let is_hindered = init.result()["reason"] == "TooMany" || init.has_code(Code::Refused);
+    let blame: fn(String) -> Setback = if is_hindered { Setback::Other } else { Setback::Release };
     init.require(blame, "the new version could not be installed")
 }
 

@@ -1,9 +1,8 @@
 //! The one result of a run, as text or JSON, and its exit code.
 
 use bko_base::VERSION;
-use bko_base::error::failed;
 use bko_core::upgrade::{Event, Kind};
-use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::{Global, Output, report};
 use serde::Serialize;
 
@@ -59,17 +58,16 @@ impl Outcome {
     }
 
     pub(super) fn print(self, output: Output, global: &Global) -> Result<(), Failure> {
-        let is_error = self.code.is_some_and(|code| code != Code::ChangesPending);
+        if let Some(code) = self.code.filter(|code| *code != Code::ChangesPending) {
+            report::complain(&format!("error: {}", self.message));
+            return Err(Failure { code, ..exit::with_result(bko_base::json::to_value(&self), self.hint) });
+        }
         let printed = match output {
             Output::Json => report::print_json(&self),
-            Output::Text if is_error || global.quiet => Ok(()),
+            Output::Text if global.quiet => Ok(()),
             Output::Text => report::print(&self.message),
         };
-        match self.code {
-            None => printed,
-            Some(code) if is_error => Err(Failure { code, hint: self.hint, ..failed(self.message) }),
-            Some(code) => Err(Failure::silent(code)),
-        }
+        self.code.map_or(printed, |code| Err(Failure::silent(code)))
     }
 }
 

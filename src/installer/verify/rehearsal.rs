@@ -85,7 +85,7 @@ fn judge(rehearsal: Rehearsal) -> Outcome {
     let status = rehearsal.status.unwrap_or_default();
     if status.phase != Some(RehearsalPhase::Passed) {
         let reason = condition::find(&status.conditions, READY).map(|ready| ready.reason.clone()).unwrap_or_default();
-        let mut failure = failed(Cause { reason, message, tail: status.log_tail, hint: None });
+        let mut failure = failed(Cause { reason, message, tail: status.log_tail, ..Cause::default() });
         failure.hint = status.hint;
         return Err(failure);
     }

@@ -8,7 +8,7 @@ use bko_apps::ops::Context;
 use bko_apps_core::config::Config;
 use bko_backup_cluster::Installation;
 use bko_base::elapsed;
-use bko_base::error::{Failure, failed, not_ready};
+use bko_base::error::{Failure, Reason, because, failed};
 use bko_base::mask::Masker;
 use bko_engine::cli::{Global, connect, report};
 use kube::Client;
@@ -53,7 +53,7 @@ impl<'a> Trial<'a> {
         let Some((installation, namespace)) = Installation::installed(&client, global, &args.installation).await?
         else {
             let hint = "run `bko-install cluster init`, on one server with `--profile server`, or choose another cluster with --context";
-            return Err(not_ready("nothing is installed in this cluster").hint(hint));
+            return Err(because(Reason::NotFound, "nothing is installed in this cluster").hint(hint));
         };
         Ok(Self { args, global, client, installation, namespace, steps: RefCell::default() })
     }

@@ -89,6 +89,12 @@ impl Failure {
         problems(self.error.as_ref()?).next()
     }
 
+    /// Why it has failed. The reason always agrees with the exit code.
+    pub fn reason(&self) -> Reason {
+        let stated = self.cause().map(|problem| problem.reason);
+        stated.filter(|reason| reason.exit_code() == self.code).unwrap_or(self.code.reason())
+    }
+
     /// The same as a problem, whose message has all causes.
     pub fn into_problem(self) -> Problem {
         let Problem { reason, hint, names, .. } = self.cause().cloned().unwrap_or(Problem::new(self.code.reason(), ""));
@@ -101,7 +107,7 @@ impl Failure {
 impl<E: Into<anyhow::Error>> From<E> for Failure {
     fn from(error: E) -> Self {
         let failure = Self::new(Code::Failed, error);
-        Self { code: failure.cause().and_then(|problem| problem.code).unwrap_or(Code::Failed), ..failure }
+        Self { code: failure.cause().map_or(Code::Failed, Problem::exit_code), ..failure }
     }
 }
 
@@ -126,9 +132,9 @@ pub fn failed(message: impl Display) -> Failure {
     Failure::new(Code::Failed, anyhow::anyhow!("{message}"))
 }
 
-/// The same with a reason for programs.
+/// A failure with a reason for programs, and with that reason's exit code.
 pub fn because(reason: Reason, message: impl Display) -> Failure {
-    Failure::new(Code::Failed, Problem::new(reason, message))
+    Problem::new(reason, message).into()
 }
 
 /// Wrong input: exit code 2.
@@ -136,7 +142,7 @@ pub fn usage(message: impl Display) -> Failure {
     Failure { code: Code::Usage, ..failed(message) }
 }
 
-/// A wait that has not ended: exit code 4.
+/// A wait that has not ended, or a server that does not answer: exit code 4.
 pub fn not_ready(message: impl Display) -> Failure {
     Failure { code: Code::NotReady, ..failed(message) }
 }
@@ -156,11 +162,19 @@ mod tests {
     #[test]
     fn a_problem_keeps_reason_hint_and_exit_code_as_a_failure_and_under_a_context() {
         let problem = because(Reason::Refused, "nothing is deployed").hint("deploy").into_problem();
-        assert_eq!((problem.reason, problem.exit_code()), (Reason::Refused, Code::Failed));
+        assert_eq!((problem.reason, problem.exit_code()), (Reason::Refused, Code::Refused));
         assert_eq!(Failure::from(problem.clone()).into_problem(), problem);
         let below = Failure::from(Err::<(), _>(problem).context("cannot roll back").unwrap_err()).into_problem();
         assert_eq!(below.line(), "cannot roll back: nothing is deployed; hint: deploy");
         assert_eq!(below.reason, Reason::Refused);
+    }
+
+    #[test]
+    fn a_code_that_is_set_on_purpose_decides_the_reason() {
+        let failure = Failure { code: Code::Forbidden, ..because(Reason::Unavailable, "no") };
+        assert_eq!(failure.reason(), Reason::Forbidden);
+        assert_eq!(Failure::from(failure.into_problem()).code, Code::Forbidden);
+        assert_eq!(because(Reason::TooMany, "later").reason(), Reason::TooMany);
     }
 
     #[test]

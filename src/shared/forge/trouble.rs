@@ -1,6 +1,6 @@
 //! Why a forge has not done what it was asked, in words that a tenant may read. Pure.
 
-use bko_base::error::{Failure, refused};
+use bko_base::error::{Failure, not_ready, refused};
 use jiff::Timestamp;
 
 const RATE_LIMIT_HINT: &str = "wait until then, or use the token of another account";
@@ -37,6 +37,7 @@ impl Trouble {
 
     /// As an operation ends with it.
     pub fn failure(self) -> Failure {
-        refused(self.message).hint(self.hint)
+        let failure = if self.is_temporary { not_ready(self.message) } else { refused(self.message) };
+        failure.hint(self.hint)
     }
 }

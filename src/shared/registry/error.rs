@@ -121,6 +121,14 @@ impl Error {
         }
     }
 
+    /// Whether the registry is away or busy, so that waiting alone may help.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Cut { last, .. } => last.is_temporary(),
+            _ => matches!(self, Self::Unreachable { .. }) || matches!(self.status(), Some(408 | 429 | 502..=504)),
+        }
+    }
+
     /// The HTTP status, if the registry refused.
     pub fn status(&self) -> Option<u16> {
         if let Self::Status { status, .. } = self { Some(status.as_u16()) } else { None }

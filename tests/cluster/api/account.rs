@@ -104,7 +104,7 @@ async fn the_command_line_ends_sessions(console: &Console) -> Result<()> {
         &terminal.exits(0, &format!("people sessions --end {}", text(&left[0]["id"]))).await?,
         &["That was your current session"],
     )?;
-    terminal.exits(1, "whoami").await.map(drop)
+    terminal.exits(8, "whoami").await.map(drop)
 }
 
 async fn the_page_changes_the_password(console: &Console) -> Result<()> {

@@ -146,7 +146,7 @@ async fn follow(cluster: &Cluster, console: &Console, project: &Project) -> Resu
     mentions(&run(0, "rollback 1 --no-wait").await?, &["a rollback pauses automatic deploys"])?;
     run(0, "disconnect").await?;
     ensure!(gitea("GET", "hooks", Value::Null).await? == json!([]), "the webhook is left");
-    mentions(&run(1, "disconnect").await?, &["not connected to a repository"])?;
+    mentions(&run(7, "disconnect").await?, &["not connected to a repository"])?;
     gitea("POST", "branches", json!({"new_branch_name": "release/1.0"})).await?;
     let linked =
         run(0, &format!("connect {url} --forge forgejo --branch release/1.0 --stored-token --no-deploy")).await?;

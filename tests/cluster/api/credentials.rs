@@ -170,7 +170,7 @@ async fn credentials_open_a_private_image(cluster: Arc<Cluster>) -> Result<()> {
 
     let remove = by_kubeconfig(&format!("credentials remove registry {}", gitea.host()));
     mentions(&terminal.exits(0, &remove).await?, &["Removed"])?;
-    mentions(&terminal.exits(1, &remove).await?, &["there is no registry credential"])?;
+    mentions(&terminal.exits(7, &remove).await?, &["there is no registry credential"])?;
     dana.send("POST /api/projects/pulled/deploy", deploy).await?;
     project.reaches("ImageNotFound").await?;
     dana.send(&format!("DELETE {ALL}/registry/{own}"), Value::Null).await?;

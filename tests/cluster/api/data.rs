@@ -46,20 +46,24 @@ async fn new_data_says_that_it_is_not_safe_until_it_is_left_out(cluster: Arc<Clu
         ("backups", 1, "Not safe: 6 of 7."),
         (format!("backups {by_kubeconfig}").as_str(), 1, "Not safe: 6 of 7."),
         ("volumes backups data", 0, "no backup location"),
-        ("volumes backups none", 1, "Volume \"none\" does not exist"),
+        ("volumes backups none", 7, "Volume \"none\" does not exist"),
         ("volumes backup data", 5, "cannot be backed up"),
         ("redis backup cache", 5, "is a cache"),
         ("volumes restore data --as data", 5, "cannot overwrite"),
         ("bucket restore files --as copy", 5, "take one with `bko-install app bucket backup files`"),
-        ("volumes restore dta --as copy", 1, "Volume \"dta\" does not exist"),
+        ("volumes restore dta --as copy", 7, "Volume \"dta\" does not exist"),
         ("volumes restore data --as copy --to 2999-01-01T00:00:00Z", 2, "is in the future"),
         ("volumes restore data --as copy --to yesterday", 2, "expected a time"),
         ("volumes fetch data a.txt - --backup newest", 2, "expected a name such as"),
         ("volumes fetch data a.txt -", 5, "has no such backup"),
         ("volumes update data --retention 7", 2, "backups.retention"),
         ("volumes accept-empty data --confirm data", 5, "is not waiting for a restore"),
-        ("volumes update data --no-backups --retention 30d", 0, "Changed"),
-        ("bucket update files --no-backups --no-wait", 0, "files"),
+        ("volumes update data --no-backups", 6, "only an admin of the project may switch backups off"),
+        ("bucket update files --no-backups --no-wait", 6, "may switch backups off"),
+        ("pg update db --retention 1h --no-wait", 6, "may shorten the retention"),
+        ("volumes update data --retention 30d", 0, "Changed"),
+        (format!("volumes update data --no-backups {by_kubeconfig}").as_str(), 0, "Changed"),
+        (format!("bucket update files --no-backups --no-wait {by_kubeconfig}").as_str(), 0, "files"),
         ("backups", 1, "Not safe: 4 of 7."),
     ] {
         let printed = terminal.exits(code, &format!("app {words} -a unsafe")).await;
@@ -67,7 +71,7 @@ async fn new_data_says_that_it_is_not_safe_until_it_is_left_out(cluster: Arc<Clu
     }
     told.push(
         terminal
-            .exits(1, &format!("app backups -a nobody {by_kubeconfig}"))
+            .exits(7, &format!("app backups -a nobody {by_kubeconfig}"))
             .await
             .and_then(|printed| mentions(&printed, &["app \"", "\" does not exist"])),
     );

@@ -92,7 +92,7 @@ async fn the_log_is_read_and_followed(console: &Console, namespace: &str) -> Res
 }
 
 async fn during_a_build(console: &Console) -> Result<()> {
-    mentions(&VIEWER.exits(1, &format!("prune {KEY} --cluster")).await?, &["platform-admin"])?;
+    mentions(&VIEWER.exits(6, &format!("prune {KEY} --cluster")).await?, &["platform-admin"])?;
     // The sign-in alone sends no deletion to the cluster.
     mentions(&ADMIN.exits(1, &format!("prune {KEY}")).await?, &["add --cluster"])?;
     mentions(&ADMIN.exits(2, &format!("accept {KEY} --cluster")).await?, &["choose a kubeconfig"])?;

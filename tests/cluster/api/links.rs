@@ -168,7 +168,7 @@ async fn open_and_replace(console: &Console) -> Result<()> {
     let (terminal, verb) = (Terminal("operator"), format!("cluster dashboard --kubeconfig {KUBECONFIG}"));
     // The listener of the metrics is no console, and no pod runs to which a port could be forwarded.
     publish(&format!("http://{}:8081", console.ip)).await?;
-    mentions(&terminal.exits(1, &verb).await?, &["public address is not used", "no pod of the console is ready"])?;
+    mentions(&terminal.exits(4, &verb).await?, &["public address is not used", "no pod of the console is ready"])?;
 
     publish(&console.url).await?;
     let mut command = std::process::Command::new(executable()?);

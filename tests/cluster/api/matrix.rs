@@ -15,13 +15,15 @@ use bko_testkit::api::console::Console;
 use bko_testkit::apps::project::Project;
 
 const PROJECT: &str = "matrix";
-const OF_A_PROJECT: [&str; 5] = ["reader", "user", "viewer", "developer", "admin"];
+const OF_A_PROJECT: [&str; 6] = ["reader", "user", "viewer", "deployer", "developer", "admin"];
 const OF_THE_PLATFORM: [&str; 3] = ["platform-viewer", "platform-admin", "owner"];
 const NO_GRANT: &str = "no-grant";
 /// The owner's, with the ceiling `viewer` in the project.
 const LIMITED: &str = "limited-token";
 /// The developer's, with the ceiling `owner`.
 const WIDE: &str = "wide-token";
+/// The project admin's, with the ceiling `deployer` in the project.
+const AGENT: &str = "agent-token";
 const ADMIN: &str = "admin-token";
 const NOBODY: &str = "no-credential";
 const NO_UUID: &str = "00000000-0000-4000-8000-000000000000";
@@ -34,9 +36,10 @@ fn is_of(group: &str, caller: &str) -> bool {
     let named: &[&str] = match group {
         "anybody" => return true,
         "known" => return caller != NOBODY,
-        "unlimited" => return ![NOBODY, LIMITED, WIDE].contains(&caller),
-        "sessions" => return ![NOBODY, LIMITED, WIDE, ADMIN].contains(&caller),
-        "view" => &["viewer", "developer", "admin", "platform-viewer", "platform-admin", "owner", LIMITED, WIDE, ADMIN],
+        "unlimited" => return ![NOBODY, LIMITED, AGENT, WIDE].contains(&caller),
+        "sessions" => return ![NOBODY, LIMITED, AGENT, WIDE, ADMIN].contains(&caller),
+        "view" => return ["viewer", "platform-viewer", LIMITED].contains(&caller) || is_of("deploy", caller),
+        "deploy" => return ["deployer", AGENT].contains(&caller) || is_of("change", caller),
         "change" => &["developer", "admin", "platform-admin", "owner", WIDE, ADMIN],
         "manage" => &["admin", "platform-admin", "owner", ADMIN],
         "platform-view" => &["platform-viewer", "platform-admin", "owner", ADMIN],
@@ -73,7 +76,7 @@ impl Row {
         match caller {
             NOBODY if !is_of(self.group, caller) => "401",
             _ if !is_of(self.group, caller) => "403",
-            LIMITED | WIDE | ADMIN => of_tokens,
+            LIMITED | AGENT | WIDE | ADMIN => of_tokens,
             _ => of_sessions,
         }
     }
@@ -90,6 +93,7 @@ async fn every_operation_is_called_by_every_role(cluster: Arc<Cluster>) -> Resul
     let values = [("{handle}", handle.as_str()), ("{image}", &image), ("{sha256}", &hash)];
 
     let mut told = vec![is_whole(console).await, lists_hold_what_one_may_view(&callers).await];
+    told.push(git_is_for_those_who_may_deploy(&callers).await);
     for row in rows() {
         let calls =
             callers.iter().enumerate().map(|(number, (name, client))| call(&row, name, client, number, &values));
@@ -99,6 +103,7 @@ async fn every_operation_is_called_by_every_role(cluster: Arc<Cluster>) -> Resul
     let after = written(&project).await?;
     told.push((after == before).then_some(()).with_context(|| format!("the App was {before}, and is {after}")));
     told.push(refusals_are_audited(console).await);
+    told.push(a_check_shows_a_deployer_no_build_argument(console, &image).await);
     console.all(told)
 }
 
@@ -113,7 +118,8 @@ async fn callers(console: &Console) -> Result<Vec<(String, Client)>> {
         callers.push((name, person));
     }
     let (limited, wide) = (json!({"role": "viewer", "project": PROJECT}), json!({"role": "owner"}));
-    for (name, of, ceiling) in [(LIMITED, "owner", limited), (WIDE, "developer", wide)] {
+    let agent = json!({"role": "deployer", "project": PROJECT});
+    for (name, of, ceiling) in [(LIMITED, "owner", limited), (AGENT, "admin", agent), (WIDE, "developer", wide)] {
         let (_, person) = callers.iter().find(|(name, _)| name == of).context(of)?;
         let (token, _) = console.token(person, json!({"name": name, "ceiling": ceiling})).await?;
         callers.push((name.into(), token));
@@ -153,6 +159,9 @@ async fn call(row: &Row, name: &str, client: &Client, number: usize, values: &[(
     let answer = Answer::to(request.header("Content-Type", "application/json").body(fill(&row.body))).await?;
     let want = row.status_for(name);
     ensure!(answer.status.to_string() == want, "{name}: want {want}: {answer}");
+    if want == "403" && name == AGENT && ["change", "manage", "platform"].contains(&row.group) {
+        ensure!(answer.body.contains("ask a person who has the role"), "{name} is not told whom to ask: {answer}");
+    }
     // A stream tells of a late failure in its last line.
     ensure!(!answer.body.lines().any(|line| line.starts_with("{\"problem\"")), "{name}: {answer}");
     Ok(())
@@ -184,6 +193,19 @@ async fn is_whole(console: &Console) -> Result<()> {
     Ok(())
 }
 
+/// Git's two paths are not in the document, and take only tokens.
+async fn git_is_for_those_who_may_deploy(callers: &[(String, Client)]) -> Result<()> {
+    for (name, client) in callers.iter().filter(|(name, _)| [LIMITED, AGENT, WIDE].contains(&name.as_str())) {
+        for (line, status) in
+            [("GET /git/matrix/info/refs?service=git-receive-pack", 200), ("POST /git/matrix/git-receive-pack", 400)]
+        {
+            let (answer, want) = (client.request(line).send().await?, if is_of("deploy", name) { status } else { 403 });
+            ensure!(answer.status() == want, "{name}: {line}: want {want}: {}", answer.status());
+        }
+    }
+    Ok(())
+}
+
 async fn lists_hold_what_one_may_view(callers: &[(String, Client)]) -> Result<()> {
     for (name, client) in callers.iter().filter(|(name, _)| name != NOBODY) {
         let list = client.get("/api/projects").await?;
@@ -194,6 +216,23 @@ async fn lists_hold_what_one_may_view(callers: &[(String, Client)]) -> Result<()
             (false, false) => names.is_empty(),
         };
         ensure!(is_right, "{name} is shown {names:?}");
+    }
+    Ok(())
+}
+
+async fn a_check_shows_a_deployer_no_build_argument(console: &Console, image: &str) -> Result<()> {
+    let settings = json!({"build": {"env": [{"name": "KEY", "value": "argument"}]}});
+    for (role, want) in [("deployer", ""), ("developer", "argument")] {
+        let name = format!("checking-{role}");
+        let person = console.person(&name).await?;
+        console.grant(&name, role, PROJECT).await?;
+        let body = json!({"image": image, "settings": settings});
+        let checked = person.send("POST /api/projects/matrix/deploy/check", body).await?;
+        let argument = &checked["spec"]["build"]["env"][0];
+        ensure!(
+            argument["name"] == "KEY" && argument["value"].as_str().unwrap_or_default() == want,
+            "{role}: {checked}"
+        );
     }
     Ok(())
 }

@@ -41,6 +41,7 @@ async fn a_preview_has_the_members_of_its_parent_and_no_others(cluster: Arc<Clus
     console.explained(furnish(console, ana).await)?;
     let told = [
         roles_are_the_parents(console, ana, eve).await,
+        a_deployer_is_a_developer_only_where_data_is_ruled_out(console, ana).await,
         the_sign_in_asks_for_a_role_in_the_parent(console, ana, eve).await,
         only_an_admin_of_the_source_gives_its_data(console, ana, eve).await,
         the_verbs_work(console).await,
@@ -93,6 +94,20 @@ async fn roles_are_the_parents(console: &Console, ana: &Client, eve: &Client) ->
     let members = ana.get(&format!("{PREVIEW}/members")).await?;
     ensure!(column(&members, "email") == [email("ana")], "{members}");
     mentions(&eve.refused("POST /api/projects", json!({"name": "pv-shop-pr-10"}), REFUSED).await?, &["is taken"])
+}
+
+async fn a_deployer_is_a_developer_only_where_data_is_ruled_out(console: &Console, ana: &Client) -> Result<()> {
+    let ceiling = json!({"role": "deployer", "project": "pv-shop"});
+    let (agent, _) = console.token(ana, json!({"name": "agent", "ceiling": ceiling})).await?;
+    let shell = format!("{PREVIEW}/shell");
+    agent.refused(&format!("GET {shell}"), Value::Null, FORBIDDEN).await?;
+    kubectl(&format!("annotate ns app-pv-shop-pr-7 {}=true", preview::data::RULED_OUT)).await?;
+    // A socket that is let in is then refused, since this request asks for no upgrade.
+    console.turns(&agent, &shell, 403, 400).await?;
+    agent.refused(&format!("GET {PARENT}/shell"), Value::Null, FORBIDDEN).await?;
+    agent.refused(&format!("DELETE {PREVIEW}"), Value::Null, FORBIDDEN).await?;
+    let deletion = format!("DELETE {PREVIEW}/resources/Postgres/none?deleteData=true");
+    agent.refused(&deletion, Value::Null, (404, "NotFound")).await.map(drop)
 }
 
 async fn the_sign_in_asks_for_a_role_in_the_parent(console: &Console, ana: &Client, eve: &Client) -> Result<()> {

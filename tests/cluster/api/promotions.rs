@@ -53,6 +53,23 @@ async fn by_a_limited_token(console: &Console, shop: &Project) -> Result<()> {
     Ok(())
 }
 
+/// A promotion brings the settings of processes, so it has the limits of a deploy.
+async fn by_a_deployer(console: &Console, staging: &Project, shop: &Project) -> Result<()> {
+    let (agent, from) = (console.person("agent").await?, json!({"from": "staged"}));
+    for project in ["staged", "promoted"] {
+        console.grant("agent", "deployer", project).await?;
+    }
+    let image = staging.image("3").await?;
+    let with = |web: Value| json!({"image": image, "settings": {"processes": {"web": web}}});
+    console.admin.change(staging, "POST deploy", with(json!({"healthCheck": {"disabled": true}}))).await?;
+    mentions(&agent.refused(&format!("POST {PATH}"), from.clone(), FORBIDDEN).await?, &["processes.web.healthCheck"])?;
+    console.admin.change(staging, "POST deploy", with(json!({"port": 3000}))).await?;
+    agent.change(shop, "POST promotion", from).await?;
+    let release = shop.live(7).await?;
+    ensure!(release["metadata"]["annotations"]["shpyrd.io/limited"] == "true", "{release}");
+    Ok(())
+}
+
 async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Result<()> {
     let (post, get) = (format!("POST {PATH}"), format!("GET {PATH}?from=staged"));
     let (dana, eve, olga) =
@@ -105,7 +122,7 @@ async fn by_the_command_line(cluster: &Cluster, console: &Console, staging: &Pro
     mentions(&run(0, "promote").await?, &["nothing to promote"])?;
     shop.live(3).await?;
     mentions(&run(2, "promote --from promoted").await?, &["to itself"])?;
-    mentions(&run(1, "promote --from no-such-app").await?, &["app \"no-such-app\" does not exist"])?;
+    mentions(&run(7, "promote --from no-such-app").await?, &["app \"no-such-app\" does not exist"])?;
     run(0, "rollback").await?;
     let (before, back) = (shop.release_is(2, "Superseded").await?["spec"].take(), shop.live(4).await?["spec"].take());
     ensure!(back["image"] == before["image"] && back["processes"] == before["processes"], "{back}");
@@ -114,6 +131,7 @@ async fn by_the_command_line(cluster: &Cluster, console: &Console, staging: &Pro
     ensure!(shop.live(5).await?["spec"]["image"]["reference"] == staging.live(3).await?["spec"]["image"]["reference"]);
 
     by_a_limited_token(console, shop).await?;
+    Box::pin(by_a_deployer(console, staging, shop)).await?;
 
     staging.patch("App", "staged", json!({"metadata": {"labels": {preview::PARENT: "other"}}})).await?;
     mentions(&run(5, "promote").await?, &["staged is a preview"])

@@ -166,7 +166,7 @@ async fn only_an_admins_push_opens_an_internal_app(cluster: Arc<Cluster>) -> Res
     console.admin.send("POST /api/projects?wait=true", json!({"name": name})).await?;
     developer.does("git config --global user.name a; git config --global user.email a@example.org").await?;
     developer.does("git init -q -b main app").await?;
-    for role in ["developer", "admin"] {
+    for role in ["deployer", "developer", "admin"] {
         let url = format!("http://any:{}@{}:8082/git/{name}.git", token(&console, role, name).await?, console.ip);
         developer.does(&format!("git -C app remote add {role} {url}")).await?;
     }
@@ -181,6 +181,8 @@ async fn only_an_admins_push_opens_an_internal_app(cluster: Arc<Cluster>) -> Res
         ("admin", "rm shpyrd.yaml", "Release v3 is live", "internal"),
         ("developer", "echo 'exposure: external' >shpyrd.yaml", "only an admin may make it external", "internal"),
         ("admin", "echo 1 >version", "warning: opening is no longer internal", "external"),
+        ("deployer", "echo 'allow: [blog]' >shpyrd.yaml", "deployer may not change allow", "external"),
+        ("deployer", "echo 'name: opening' >shpyrd.yaml", "Release v5 is live", "external"),
     ];
     for (number, (role, change, said, exposure)) in (1..).zip(pushes) {
         developer.commit(change).await?;
@@ -208,7 +210,7 @@ async fn token(console: &Console, role: &str, project: &str) -> Result<String> {
 
 async fn refusals(developer: &Developer) -> Result<()> {
     developer.is_refused("push wrong main", &["remote: hint: use a token as the password"]).await?;
-    developer.is_refused("push viewer main", &["needs at least the role developer"]).await?;
+    developer.is_refused("push viewer main", &["needs at least the role deployer"]).await?;
     developer.is_refused("push absent main", &["app \"absent\" does not exist", "app create absent"]).await?;
     developer.is_refused("fetch shpyrd", &["only accepts pushes"]).await?;
     let other = ["[remote rejected] main -> $(id)<b> (only main and master are deployed)", "BRANCH:main"];

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::API_VERSION;
-use bko_testkit::{Cluster, Test, test};
+use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
 use bko_testkit::api::actors::{Terminal, column, email, mentions};
+use bko_testkit::api::client::Client;
 use bko_testkit::api::console::Console;
 use bko_testkit::apps::platform::path;
-use bko_testkit::apps::project::Project;
+use bko_testkit::apps::project::{Project, text};
 
+const APP: &str = "/api/projects/rehearsed";
 const ALL: &str = "/api/projects/rehearsed/rehearsals";
 const TERMINAL: Terminal = Terminal("rehearsals");
 
@@ -32,7 +34,8 @@ async fn a_held_deploy_ends_with_its_report_until_a_developer_accepts_it(cluster
         Box::pin(a_deploy_is_held(&project)).await?;
         Box::pin(it_is_accepted(console, &project)).await?;
         let by_kubeconfig = format!("--kubeconfig {}", cluster.kubeconfig().display());
-        Box::pin(other_verdicts_need_no_person(&project, &by_kubeconfig)).await
+        Box::pin(other_verdicts_need_no_person(&project, &by_kubeconfig)).await?;
+        Box::pin(a_deployer_must_ask(console, &project)).await
     };
     console.explained(project.explained(told.await))
 }
@@ -105,7 +108,7 @@ async fn it_is_accepted(console: &Console, project: &Project) -> Result<()> {
     ensure!(vera.get(&format!("{ALL}/r2/report")).await?["canAccept"] == true);
     vera.refused(&format!("POST {ALL}/2/accept"), Value::Null, (403, "Forbidden")).await?;
     mentions(&run(5, "rehearsals accept r1").await?, &["no release is waiting for it"])?;
-    mentions(&run(1, "rehearsals accept r9").await?, &["there is no rehearsal r9"])?;
+    mentions(&run(7, "rehearsals accept r9").await?, &["there is no rehearsal r9"])?;
     mentions(&run(2, "rehearsals accept v4").await?, &["such as 2 or r2"])?;
     project.reaches("WaitingForAcceptance").await?;
 
@@ -124,4 +127,45 @@ async fn other_verdicts_need_no_person(project: &Project, way: &str) -> Result<(
     mentions(&run(5, &format!("rehearsals accept r3 {way}")).await?, &["cannot be accepted"])?;
     let printed = run(0, &format!("{} {way}", foretell(project, 4, 6, "Passed").await?)).await?;
     mentions(&printed, &["Rehearsal r4 of v6 has passed.", "Starting v6"])
+}
+
+/// Deploys an image as a deployer, and returns the cause with which the request ends.
+async fn held_cause(agent: &Client, project: &Project, release: u32) -> Result<Value> {
+    let body = json!({"image": project.image(&release.to_string()).await?});
+    let submitted = agent.send(&format!("POST {APP}/deploy"), body).await?;
+    project.until("App", "rehearsed", "/status/rehearsal/release", json!(release)).await?;
+    project.reaches("WaitingForAcceptance").await?;
+    let state = format!("{APP}/requests/{}/state", text(&submitted["handle"]));
+    eventually("the request has ended", async || {
+        let cause = agent.get(&state).await?["cause"].take();
+        ensure!(cause["reason"] == "WaitingForAcceptance", "{cause}");
+        Ok(cause)
+    })
+    .await
+}
+
+/// The installation has no backup location, so the controller itself holds each release of a deployer.
+async fn a_deployer_must_ask(console: &Console, project: &Project) -> Result<()> {
+    let agent = console.person("agent").await?;
+    console.grant("agent", "deployer", "rehearsed").await?;
+    let (line, body) = (format!("PUT {APP}/secrets"), json!({"set": {"DATABASE_URL": "sqlite://"}}));
+    mentions(&agent.refused(&line, body, (403, "Forbidden")).await?, &["DATABASE_URL, which an add-on provides"])?;
+    let cause = held_cause(&agent, project, 7).await?;
+    let link = text(&cause["reviewUrl"]);
+    ensure!(link.ends_with("/ui/apps/rehearsed/rehearsals/5"), "{cause}");
+    mentions(text(&cause["hint"]), &["ask a developer", link])?;
+    mentions(&agent.get(&format!("{ALL}/5/report")).await?.to_string(), &["no restore point", "no backup location"])?;
+    agent.refused(&format!("POST {ALL}/5/accept"), Value::Null, (403, "Forbidden")).await?;
+    let page = agent.call("GET /ui/apps/rehearsed/rehearsals/5", Value::Null).await?.body.replace("&#x2f;", "/");
+    mentions(&page, &["The release is waiting for a person", "rehearsals/5/reject"])?;
+    ensure!(!page.contains("rehearsals/5/accept"), "a deployer is offered to accept the release");
+    let refusal = agent.refused(&format!("POST {APP}/rollback"), json!({"release": 7}), (403, "Forbidden")).await?;
+    mentions(&refusal, &["never been live"])?;
+
+    console.admin.refused(&format!("POST {APP}/cancel?release=6"), Value::Null, (409, "Refused")).await?;
+    agent.send(&format!("POST {APP}/cancel?release=7&wait=true"), Value::Null).await?;
+    project.release_is(7, "Superseded").await?;
+
+    held_cause(&agent, project, 8).await?;
+    mentions(&run(0, "rehearsals accept r6").await?, &["Starting v8"])
 }

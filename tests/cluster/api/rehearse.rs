@@ -66,6 +66,7 @@ async fn an_image_is_rehearsed(project: &Project, image: &str) -> Result<()> {
     let spec = project.get("Rehearsal", "untouched-r1").await?["spec"].take();
     ensure!(spec["request"] == end["request"] && spec["release"].is_null() && spec["live"] == 2, "{spec}");
     ensure!(spec["candidate"]["actor"] == email("dana"), "{spec}");
+    mentions(&run(1, "wait").await?, &["Rehearsal r1 has failed.", "Nothing was released."])?;
     let printed = run(1, &format!("rehearse --image {image}")).await?;
     mentions(&printed, &["Rehearsal r2 has failed.", "Nothing was released."])?;
     mentions(&run(1, &format!("rehearse --image {image}-missing")).await?, &["error: ImageNotFound"])

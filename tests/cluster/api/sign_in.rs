@@ -81,14 +81,14 @@ async fn the_command_line_signs_in(console: &Console, browser: &Browser) -> Resu
     }
     ensure!(told.is_empty(), "{}", Vec::from_iter(told.iter().map(|error| format!("{error:#}"))).join("\n"));
     console.turns(&session, "/api/me", 200, 401).await?;
-    mentions(&terminal.exits(1, "whoami").await?, &["not signed in"])
+    mentions(&terminal.exits(8, "whoami").await?, &["not signed in"])
 }
 
 async fn a_denied_code_signs_nobody_in(console: &Console, browser: &Browser) -> Result<()> {
     let terminal = Terminal("stranger");
     let (has_succeeded, printed) = terminal.login(console, browser, "deny").await?;
     ensure!(!has_succeeded, "{printed}");
-    mentions(&terminal.exits(1, "whoami").await?, &["not signed in"])
+    mentions(&terminal.exits(8, "whoami").await?, &["not signed in"])
 }
 
 async fn who_leaves_the_group_leaves_the_team(provider: &Provider, console: &Console) -> Result<()> {

@@ -55,7 +55,7 @@ async fn use_catalogue(cluster: &Cluster, console: &Console, project: &Project, 
         async |code: i32, words: &str| terminal.exits(code, &format!("app {words} --kubeconfig {kubeconfig}")).await;
     mentions(&run(0, "templates BOLD").await?, &["blog", "A <b>bold</b> \u{fffd}blog"])?;
     ensure!(run(0, "templates wiki --json").await?.trim() == "[]", "another word finds the template");
-    mentions(&run(1, "init --template blogg").await?, &["did you mean \"blog\""])?;
+    mentions(&run(7, "init --template blogg").await?, &["did you mean \"blog\""])?;
     mentions(&run(0, "init --template blog").await?, &[image, "config set LICENCE="])?;
     mentions(&std::fs::read_to_string(format!("{ROOT}/home/{NAME}/shpyrd.yaml"))?, &[NAME, image])?;
 

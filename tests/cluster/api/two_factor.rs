@@ -99,7 +99,7 @@ async fn the_requirement_leaves_only_the_setup(console: &Console) -> Result<Acco
     ensure!(ana.session.get("/api/me").await?["hasTwoFactor"] == true, "the session does not know of the setup");
     ensure!(token.get("/api/me").await?["hasTwoFactor"].is_null(), "a token learns of the second factor");
     // A password alone had opened the command line's session.
-    mentions(&terminal.exits(1, "whoami").await?, &["bko-install login"])?;
+    mentions(&terminal.exits(8, "whoami").await?, &["bko-install login"])?;
     Ok(ana)
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::config::NAMESPACE;
 use bko_testkit::executable::executable;
 use bko_testkit::{Cluster, ROOT, Test, eventually, process, test};
@@ -17,6 +17,7 @@ const ROLE: &str = "bko-developer";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_developer_runs_the_verbs_of_one_project).guard(),
+        test!(wait_gives_the_result_of_a_request_also_after_later_ones),
         test!(a_resize_after_a_rollback_changes_one_size).variant(),
         test!(a_resize_after_a_failed_deploy_changes_one_size).variant(),
     ]
@@ -65,6 +66,40 @@ impl Developer {
         }
         Ok(command)
     }
+}
+
+async fn wait_gives_the_result_of_a_request_also_after_later_ones(cluster: Arc<Cluster>) -> Result<()> {
+    let developer = Developer::of(&cluster, "awaited").await?;
+    let project = &developer.project;
+    let run = async |code: i32, words: &str| {
+        let output = tokio::process::Command::from(developer.command(&format!("{words} --json"))?).output().await?;
+        let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+        ensure!(output.status.code() == Some(code), "{words}: {}\n{stdout}{stderr}", output.status);
+        anyhow::Ok(stdout.lines().last().context("no JSON")?.parse::<Value>()?)
+    };
+    let first = run(0, &format!("deploy --image {}", project.image("1").await?)).await?;
+    project.kubelet.switch_off();
+    let second = run(0, &format!("deploy --no-wait --image {}", project.image("2").await?)).await?;
+    let info = run(0, "info").await?;
+    ensure!(info["phase"] != "Running" && info["request"]["underWay"] == true, "{info}");
+    ensure!(info["request"]["handle"] == second["handle"], "{info} {second}");
+    run(4, "wait --timeout 1s").await?;
+    project.release_is(2, "RollingOut").await?;
+    developer.app("cancel").await?;
+    project.kubelet.switch_on();
+    project.reaches("Cancelled").await?;
+    let failed = run(1, "wait").await?;
+    ensure!(failed["reason"] == "Cancelled" && failed["request"] == second["request"], "{failed}");
+
+    let printed = developer.app("config set A=1 --no-wait").await?;
+    let words = printed.split('`').nth(1).and_then(|command| command.strip_prefix("bko-install app wait -a awaited "));
+    let third = run(0, &format!("wait {}", words.with_context(|| printed.clone())?)).await?;
+    ensure!(third["ok"] == true && third["release"] == 3, "{third}");
+    let again = run(1, &format!("wait {}", second["handle"].as_str().context("no handle")?)).await?;
+    ensure!(again["reason"] == "Cancelled" && again["requestRelease"] == 2, "{again}");
+    let by_id = run(0, &format!("wait {}", first["request"].as_str().context("no id")?)).await?;
+    ensure!(by_id["requestRelease"] == 1 && by_id["release"] == 3, "{by_id}");
+    run(7, "wait unknown").await.map(drop)
 }
 
 async fn a_developer_runs_the_verbs_of_one_project(cluster: Arc<Cluster>) -> Result<()> {

@@ -138,7 +138,8 @@ pub(crate) async fn every_row_ends_as_it_does_for_kubectl(cluster: Arc<Cluster>)
         let went = way();
         let is_told = said.contains(failure.unwrap_or("nothing is installed")) && said.contains("hint: ");
         let is_clean = ["panicked", "hunter", &token].iter().all(|word| !said.contains(word));
-        if went != wanted || code != Some(if failure.is_some() { 1 } else { 4 }) || !is_told || !is_clean {
+        let wanted_code = failure.map_or(7, |why| if why.contains("Connection refused") { 4 } else { 1 });
+        if went != wanted || code != Some(wanted_code) || !is_told || !is_clean {
             faults.push(format!("{row}\n  we, {went}, {code:?}: {said}"));
         }
     }

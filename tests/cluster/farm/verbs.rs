@@ -64,7 +64,7 @@ pub(crate) async fn stop_prune_and_rm_work_with_a_kubeconfig_and_cut_no_build(cl
     user.says(5, &format!("stop {KEY}"), "1 build is running").await?;
     user.says(5, &format!("rm {KEY}"), &format!("using the farm in the namespace {:?}", farm.namespace)).await?;
     user.says(2, &format!("rm {KEY} --cut-builds"), "--cut-builds is not supported").await?;
-    user.says(1, "rm p0000000000000000", "does not exist").await?;
+    user.says(7, "rm p0000000000000000", "does not exist").await?;
 
     user.says(1, &format!("prune {KEY} --wait 1s"), "the deletion continues").await?;
     user.says(0, "ps", "deleting the cache on request").await?;
@@ -84,7 +84,7 @@ pub(crate) async fn stop_prune_and_rm_work_with_a_kubeconfig_and_cut_no_build(cl
     let removed = user.json(&format!("rm {KEY}")).await?;
     ensure!(removed == json!({"key": KEY, "removed": true}), "{removed}");
     ensure!(user.claims().await?.is_empty(), "rm has returned before the claim was gone");
-    eventually("the project is gone", async || user.says(1, &format!("logs {KEY}"), "does not exist").await).await
+    eventually("the project is gone", async || user.says(7, &format!("logs {KEY}"), "does not exist").await).await
 }
 
 pub(crate) async fn prune_without_keys_keeps_exempt_caches_and_rm_removes_an_orphan(

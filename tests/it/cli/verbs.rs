@@ -8,7 +8,7 @@ use clap::{Command, FromArgMatches as _};
 use super::{run, stderr};
 
 /// Verbs that do not take `--output json`, and why.
-const WITHOUT_OUTPUT: [(&str, &str); 13] = [
+const WITHOUT_OUTPUT: [(&str, &str); 14] = [
     ("up", "it runs; `--log-format json` is for programs"),
     ("logs", "prints what a daemon has said, as it said it"),
     ("pkg init", "writes files"),
@@ -20,6 +20,7 @@ const WITHOUT_OUTPUT: [(&str, &str); 13] = [
     ("image", "`--output` is the file; `--json` is for programs"),
     ("server", "it runs"),
     ("companion", "it runs"),
+    ("mcp", "it speaks a protocol"),
     ("completions", "prints a script"),
     ("man", "writes pages"),
 ];
@@ -31,14 +32,14 @@ const MOST_USED: [&str; 20] = [
     "app create", "app deploy", "app logs", "app rollback", "app scale", "app run", "app config", "app pg",
 ];
 
-fn tree() -> Command {
+pub(super) fn tree() -> Command {
     let mut root = commands::command(&PLATFORM);
     root.build();
     root
 }
 
 /// All that are not hidden, each with its words.
-fn verbs(parent: &Command) -> Vec<(&str, &Command)> {
+pub(super) fn verbs(parent: &Command) -> Vec<(&str, &Command)> {
     let shown = parent.get_subcommands().filter(|verb| !verb.is_hide_set());
     let own = |verb| (Command::get_bin_name(verb).unwrap().strip_prefix("bko-install ").unwrap(), verb);
     shown.flat_map(|verb| [own(verb)].into_iter().chain(verbs(verb))).collect()

@@ -23,7 +23,7 @@ sections:
       ImageGone: After a restore, the live release has no image. Run `app redeploy --rebuild`, or deploy again.
       RegistryUnavailable: The registry does not answer. It is tried again.
       SourceUnavailable: Check the Git URL and the revision, and store a token for a private repository.
-      AccessForbidden, SwitchRefused: >-
+      AccessForbidden, SettingsForbidden, SwitchRefused: >-
         The `shpyrd.yaml` in the source asks for more than its deployer may set or has agreed to.
       AccessTooOpen: >-
         The `shpyrd.yaml` in the source closes the app more than it is closed. The deploy goes on once the app's access
@@ -97,7 +97,9 @@ sections:
       Interrupted, JobFailed: The build's pod was terminated, or its Job cannot use its own files.
 
   - title: Rehearsals
-    about: These are reasons of a Rehearsal's condition `Ready`, and of the objections in its report.
+    about: >-
+      These are reasons of a Rehearsal's condition `Ready`, and of the objections in its report. A deployer's release is
+      held if its rehearsal cannot be carried out.
     reasons:
       Queued, Passed: The rehearsal is waiting for a free slot, or found no problem in what it checks.
       LongLock: Held, because a table was locked for longer than `rehearsal.maxLock`.
@@ -107,6 +109,8 @@ sections:
       TypeNarrowed: Held, because a narrower type changed values, or the table was too large to compare all of them.
       TableRenamed, ColumnRenamed, ViewDropped: Held, because the live release may use the old name, and no `rehearsal.command` tests it.
       TableDropped, ColumnDropped: Held, because data was dropped without `rehearsal.allowDrops`.
+      NoRestorePoint: Held, because a deployer's release would get data that cannot be backed up.
+      NotCompared: Held, because a deployer's release command may change MariaDB or a volume unnoticed.
       LiveReleaseFails: Held, because the live release fails on the migrated copy, as it would during the rollout.
       NewReleaseFails: The new release fails on the copy. An update is held for this reason, and for all below but `Cancelled`.
       FilesLost: Held, because the new images of an update deleted or emptied most of a volume's files.

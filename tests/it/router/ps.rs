@@ -69,7 +69,7 @@ async fn a_list_that_is_not_complete_is_no_list() {
     let (server, memory) = farm().await;
     memory.begin_to_list();
     let (code, _, said) = run(&server, &[]).await;
-    assert_eq!(code, Some(1));
+    assert_eq!(code, Some(4));
     assert!(said.contains("returned 503: the projects are not known yet"), "{said}");
     server.stop().await;
 }
@@ -79,14 +79,14 @@ async fn who_cannot_be_asked_is_an_error_that_says_what_to_do() {
     let (server, _) = farm().await;
     let output = ps(&server, &[]).env("BUILDKIT_OPERATOR_TOKEN", "s3cret-but-wrong").output().await.unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(output.status.code(), Some(8));
     assert!(said.contains("returned 401: Unauthorized") && said.contains("hint: the token is wrong"), "{said}");
     assert!(!said.contains("s3cret"), "{said}");
     for (url, code, part) in [
         ("http://u:s3cret@h", 2, "expected http://HOST:PORT"),
         (
             "http://127.0.0.1:1",
-            1,
+            4,
             "error: cannot query http://127.0.0.1:1\ncaused by: no response from the routing API\n",
         ),
     ] {
@@ -121,11 +121,11 @@ async fn no_answer_commands_the_terminal() {
             1,
             "redirects (302) to \"http://…@h\"",
         ),
-        ("HTTP/1.1 502 No\r\ncontent-length: 6\r\n\r\n<html>", 1, "returned 502: Bad Gateway, with an HTML page"),
+        ("HTTP/1.1 502 No\r\ncontent-length: 6\r\n\r\n<html>", 4, "returned 502: Bad Gateway, with an HTML page"),
         ("HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\n<html>", 1, "the server is not a routing API"),
         (
             "HTTP/1.1 401 No\r\ncontent-length: 0\r\nwww-authenticate: Bearer error_description=\"the token has expired\"\r\n\r\n",
-            1,
+            8,
             "returned 401: Unauthorized: the token has expired\n\nhint: an identity token expires within minutes",
         ),
         ("\x15\x03\x01\x00\x02\x02\x16", 1, "does not speak HTTP"),

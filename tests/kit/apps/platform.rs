@@ -70,6 +70,7 @@ impl Platform {
             image: "r.example/bko-install:1".into(),
             buildctl_image: "r.example/buildkit:1".into(),
             farm_url: "http://farm.example".into(),
+            console_url: "https://console.example".into(),
             farm_namespaces: vec!["farm".into()],
             external_registry: own.prefix(),
             http_registries: vec![public.host()],

@@ -87,7 +87,7 @@ async fn in_pipes(world: &World) -> Result<()> {
     exits(world, 0, "cmp ../err <(echo err)").await?;
     mentions(&exits(world, 3, "seq 100000 | bko-install app run -- sh -c 'wc -l; exit 3'").await?, &["100000\n"])?;
     mentions(&exits(world, 127, "bko-install app shell -- no-such-program").await?, &["not found"])?;
-    mentions(&exits(world, 1, "bko-install app shell -a other -- true").await?, &["needs at least the role developer"])
+    mentions(&exits(world, 6, "bko-install app shell -a other -- true").await?, &["needs at least the role developer"])
 }
 
 async fn at_a_terminal(world: &World) -> Result<()> {
@@ -140,7 +140,7 @@ async fn a_lost_role_ends_a_shell(world: &World) -> Result<()> {
     let mut shell = Running::start(world, APP, "bash ../waits")?;
     shell.prints("inside").await?;
     as_admin(world, &format!("bko-install members remove {DEVELOPER}@example.org -a {APP}")).await?;
-    mentions(&world.stage("a lost role ends a shell", shell.ends(1)).await?, &["needs at least the role developer"])?;
+    mentions(&world.stage("a lost role ends a shell", shell.ends(6)).await?, &["needs at least the role developer"])?;
     let actions = ["runCommand", "openShell", "openClient", "importDatabase", "exportDatabase", "connectToResource"];
     let trail = as_admin(world, &format!("bko-install audit -a {APP} -n 100 --json")).await?;
     mentions(&trail, &actions).and(mentions(&trail, &["connectToApp", "revealLogin", "program=cat"]))

@@ -3,6 +3,7 @@
 //! `BKO_STORIES=good,routes` runs only these of the [`PHASES`]. Each begins with whichever version is installed.
 
 mod bad;
+mod bundle;
 mod drift;
 mod good;
 mod kills;
@@ -22,15 +23,16 @@ use serde_json::json;
 
 use self::releases::Releases;
 use crate::apps::server::owner;
-use crate::apps::server::phases::Phases;
+use crate::apps::server::phases::{Phases, hold};
 use crate::apps::unattended::{self, Server, within, witness};
+use crate::apps::verify;
 use bko_testkit::apps::world::World;
 
 /// The disk is a sparse file. It has space for the unoptimised image of every release.
 pub(crate) const SIZE: Size = Size { memory: 4 << 30, disk: 40 << 30 };
 
 /// The word that chooses each phase, and what it shows.
-const PHASES: [(&str, &str); 12] = [
+const PHASES: [(&str, &str); 14] = [
     ("good", "a good release, without cluster verify"),
     ("executable", "a release whose executable does not start"),
     ("servers", "a release whose controller does not start"),
@@ -42,8 +44,12 @@ const PHASES: [(&str, &str); 12] = [
     ("drift", "a deleted and an edited object"),
     ("waiting", "a release that is too young, or outside the window"),
     ("verified", "a good release that restarts the edge, with cluster verify"),
+    ("bundle", "a good release from a bundle"),
     ("kills", "ten kills and reboots"),
+    (BY_HAND, "a bad and a good release for a person to try"),
 ];
+/// This phase waits for a person, so it runs only if it is named.
+const BY_HAND: &str = "by-hand";
 
 const WHOLE_DAY: &str = "00:00-24:00";
 
@@ -70,7 +76,8 @@ fn chosen() -> Result<Vec<(&'static str, &'static str)>> {
     let words = Vec::from_iter(given.split([',', ' ']).filter(|word| !word.is_empty()));
     let known = PHASES.map(|(word, _)| word);
     ensure!(words.iter().all(|word| known.contains(word)), "BKO_STORIES is {given:?}; want some of {known:?}");
-    Ok(PHASES.into_iter().filter(|(word, _)| words.is_empty() || words.contains(word)).collect())
+    let is_chosen = |word: &str| words.contains(&word) || (words.is_empty() && word != BY_HAND);
+    Ok(PHASES.into_iter().filter(|(word, _)| is_chosen(word)).collect())
 }
 
 async fn story(world: &World, phases: &Phases<'_>, chosen: &[(&str, &str)]) -> Result<()> {
@@ -112,9 +119,21 @@ async fn run_phase(scene: &Scene<'_>, word: &str) -> Result<()> {
         "drift" => Box::pin(drift::is_reported_once(scene)).await,
         "waiting" => Box::pin(good::waits_for_age_and_window(scene)).await,
         "verified" => Box::pin(good::with_verify(scene)).await,
+        "bundle" => Box::pin(bundle::is_loaded_and_installed(scene)).await,
         "kills" => Box::pin(kills::every_upgrade_ends_on_one_version(scene)).await,
+        BY_HAND => Box::pin(wait_for_a_person(scene)).await,
         _ => bail!("there is no phase {word:?}"),
     }
+}
+
+async fn wait_for_a_person(scene: &Scene<'_>) -> Result<()> {
+    let broken = scene.releases.publish(scene.world, &[bad::BROKEN_ROUTES]).await?;
+    let good = releases::version_after(&broken.parse::<semver::Version>()?)?;
+    scene.releases.add(scene.world, &good, &[]).await?;
+    verify::provide_images(scene.world).await?;
+    eprintln!("release {broken} breaks the apps' routes, and release {good} works");
+    hold().await;
+    Ok(())
 }
 
 /// Deletes the last phase's release, and repairs what that phase has left if it failed.

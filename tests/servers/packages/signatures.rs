@@ -161,7 +161,7 @@ fn a_failed_lookup_is_neither_unsigned_nor_refused() {
     verify("/referrers/", 500, "a.pub").fails(1, &["cannot look up", "500"]);
     verify(".sig", 403, "a.pub").fails(1, &["cannot look up"]);
     desk.pkg(&format!("sign {package} --key a.key --form sig")).ok();
-    verify("/blobs/", 503, "a.pub").fails(1, &["cannot look up"]);
+    verify("/blobs/", 503, "a.pub").fails(4, &["cannot look up"]);
     verify("/blobs/", 404, "a.pub").fails(5, &["its blob is missing"]);
     verify("/referrers/", 500, "b.pub").fails(1, &["cannot look up"]);
     verify("/referrers/", 500, "a.pub").ok();

@@ -4,8 +4,8 @@ use std::time::SystemTime;
 
 use bko_api::{Incarnation, Inventory, Projects};
 use bko_apps_core::api::{App, label};
-use bko_apps_core::project;
 use bko_apps_core::settings_file::opening;
+use bko_apps_core::{preview, project};
 use bko_base::error::Failure;
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, ResourceExt as _};
 use tokio::sync::OnceCell;
 
-use super::{Watched, parent};
+use super::{Console, Process, Watched, parent};
 use crate::ops::{Context, Outcome};
 use crate::projects::ops::kept;
 
@@ -66,5 +66,18 @@ impl Projects for Lineage {
 
     fn parent(&self, project: &str) -> Option<String> {
         parent(&self.namespaces.cache, project)
+    }
+
+    fn is_preview_without_data(&self, name: &str) -> bool {
+        let namespace = self.namespaces.cache.get("", &project::namespace(name));
+        namespace.is_some_and(|namespace| preview::data::is_ruled_out(&namespace.metadata))
+    }
+}
+
+impl Console {
+    /// Whether a console knows the project to be a preview.
+    pub(crate) fn is_preview(&self, project: &str) -> bool {
+        let Process::Server { namespaces, .. } = &self.process else { return false };
+        parent(&namespaces.cache, project).is_some()
     }
 }

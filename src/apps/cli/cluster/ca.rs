@@ -47,9 +47,7 @@ pub(crate) struct CaArgs {
 }
 
 pub(super) fn run(args: &CaArgs, global: &Global) -> Outcome {
-    let authority = block_on(read(global));
-    report::failed(args.output.output, &authority);
-    let (LiveCertificate { der, trusted, subject, not_after, .. }, issuer) = authority?;
+    let (LiveCertificate { der, trusted, subject, not_after, .. }, issuer) = block_on(read(global))?;
     // It is written anew, so a key that somebody has put beside the certificates is never printed.
     let certificate = String::from_iter(trusted.iter().map(|der| pem(der)));
     let fingerprint = Vec::from_iter(Sha256::digest(&der).iter().map(|byte| format!("{byte:02X}"))).join(":");

@@ -57,9 +57,7 @@ fn domain(text: &str) -> Result<String, &'static str> {
 
 pub(super) fn run(mut args: CreateArgs, global: &Global) -> Outcome {
     args.init.bundle.set.extend(args.domain.iter().map(|domain| format!("apps.routing.domain={domain}")));
-    let provided = provide(&args, global);
-    report::failed(args.init.run.output.output, &provided);
-    let (kind, layout) = provided?;
+    let (kind, layout) = provide(&args, global)?;
     if args.no_init {
         report::message(global, "Nothing was installed. To install, run the same command without --no-init.");
         return Ok(());

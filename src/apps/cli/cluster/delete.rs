@@ -22,12 +22,6 @@ pub(crate) struct DeleteArgs {
 }
 
 pub(super) fn run(args: &DeleteArgs, global: &Global) -> Outcome {
-    let result = delete(args, global);
-    report::failed(args.output.output, &result);
-    result
-}
-
-fn delete(args: &DeleteArgs, global: &Global) -> Outcome {
     let kind = Kind::new(&args.cluster, global)?;
     let (name, all) = (&kind.name, Kind::clusters()?);
     let exists = all.contains(name);

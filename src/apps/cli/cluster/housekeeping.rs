@@ -6,7 +6,7 @@ use bko_apps_core::api::{Build, Release, ReleasePhase};
 use bko_apps_core::{preview, project};
 use bko_backup_cluster::{Installation, InstallationArgs};
 use bko_base::clock::Clock;
-use bko_base::error::{Code, Failure, not_ready, one_line};
+use bko_base::error::{Code, Failure, Reason, because, one_line};
 use bko_base::{printable, table};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::Args;
@@ -42,15 +42,15 @@ struct Item {
 }
 
 pub(super) fn run(args: &HousekeepingArgs, global: &Global) -> Outcome {
-    let result = block_on(Box::pin(list(args, global)));
-    report::failed(args.output.output, &result);
-    result
+    block_on(Box::pin(list(args, global)))
 }
 
 async fn list(args: &HousekeepingArgs, global: &Global) -> Outcome {
     let client = connect::connect(global).await?;
     let installed = Installation::installed(&client, global, &args.installation).await?;
-    let absent = || not_ready("nothing is installed in this cluster").hint("run `bko-install cluster init` first");
+    let absent = || {
+        because(Reason::NotFound, "nothing is installed in this cluster").hint("run `bko-install cluster init` first")
+    };
     let (installation, _) = installed.ok_or_else(absent)?;
     let (objects, all) = (Objects::read(&client, None).await?, ListParams::default());
     let mut items = kept_projects(&objects);

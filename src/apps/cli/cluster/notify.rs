@@ -9,7 +9,7 @@ use std::time::Duration;
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_data_core::names;
 use bko_apps_notify::{Form, Ledger, NAME, Receiver, Receivers, Stored, test_annotation};
-use bko_base::error::not_ready;
+use bko_base::error::{Reason, because, not_ready};
 use bko_base::table;
 use bko_engine::cli::{Examples as _, Global, Output, OutputArgs, block_on, connect, report};
 use clap::{ArgGroup, Args, Subcommand};
@@ -127,7 +127,6 @@ pub(super) fn run(verb: &Verb, global: &Global) -> Outcome {
             }
         }
     });
-    report::failed(output, &outcome);
     let (text, json) = outcome?;
     if output == Output::Json { report::print_json(&json) } else { report::print(&text) }
 }
@@ -158,9 +157,8 @@ impl Cluster {
             _ if all.is_empty() => Err(failed("no receiver is configured").hint(health::ADD)),
             None => Ok(all),
             Some(name) if all.iter().any(|known| known == name) => Ok(vec![name.to_owned()]),
-            Some(name) => {
-                Err(failed(format!("receiver {name:?} does not exist")).hint(format!("name {}", all.join(" or "))))
-            }
+            Some(name) => Err(because(Reason::NotFound, format!("receiver {name:?} does not exist"))
+                .hint(format!("name {}", all.join(" or ")))),
         }
     }
 

@@ -7,7 +7,7 @@ use bko_apps_core::api::{App, annotation};
 use bko_apps_core::project;
 use bko_backup::Identity;
 use bko_backup_cluster::{Installation, InstallationArgs};
-use bko_base::error::{failed, not_ready, one_line, usage};
+use bko_base::error::{Reason, because, failed, one_line, usage};
 use bko_base::names::dns_label;
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, connect, report};
 use clap::{Args, Subcommand};
@@ -54,20 +54,19 @@ pub(crate) struct ImportArgs {
 }
 
 pub(super) fn run(verb: &Verb, global: &Global) -> Outcome {
-    let (output, result) = match verb {
-        Verb::Start(args) => (args.output.output, block_on(start(args, global))),
-        Verb::Import(args) => (args.output.output, block_on(Box::pin(import(args, global)))),
-    };
-    report::failed(output, &result);
-    result
+    match verb {
+        Verb::Start(args) => block_on(start(args, global)),
+        Verb::Import(args) => block_on(Box::pin(import(args, global))),
+    }
 }
 
 async fn start(args: &StartArgs, global: &Global) -> Outcome {
     let name = &args.app;
     let apps = Api::<App>::namespaced(connect::connect(global).await?, &project::namespace(name));
     let app = ask("read the App", apps.get_opt(name)).await?;
-    let app = app
-        .ok_or_else(|| failed(format!("there is no app {name:?}")).hint("list the apps with `bko-install app list`"))?;
+    let app = app.ok_or_else(|| {
+        because(Reason::NotFound, format!("there is no app {name:?}")).hint("list the apps with `bko-install app list`")
+    })?;
     let was_held = app.annotations().contains_key(annotation::UNKNOWN_DATA);
     if was_held {
         let release = app.status.and_then(|status| status.latest_release).map(|number| number.to_string());
@@ -86,12 +85,15 @@ async fn import(args: &ImportArgs, global: &Global) -> Outcome {
     let (name, identities) = (&args.app, Identity::read(&args.identity)?);
     let client = connect::connect(global).await?;
     let installed = Installation::installed(&client, global, &args.installation).await?;
-    let absent = || not_ready("nothing is installed in this cluster").hint("run `bko-install cluster restore` first");
+    let absent = || {
+        because(Reason::NotFound, "nothing is installed in this cluster")
+            .hint("run `bko-install cluster restore` first")
+    };
     let (installation, _) = installed.ok_or_else(absent)?;
     let apps = Api::<App>::namespaced(client.clone(), &project::namespace(name));
     if ask("read the App", apps.get_opt(name)).await?.is_none() {
         let hint = format!("run `bko-install app create {name}` first");
-        return Err(failed(format!("there is no app {name:?}")).hint(hint));
+        return Err(because(Reason::NotFound, format!("there is no app {name:?}")).hint(hint));
     }
     let importer = Importer::new(&installation, name, identities).await?;
     let mut failures = Vec::new();

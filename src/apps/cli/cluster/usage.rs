@@ -17,9 +17,7 @@ pub(crate) struct UsageArgs {
 }
 
 pub(super) fn run(args: &UsageArgs, global: &Global) -> Outcome {
-    let usage = block_on(read(global));
-    report::failed(args.output.output, &usage);
-    let usage = usage?;
+    let usage = block_on(read(global))?;
     if args.output.output == Output::Json { report::print_json(&usage) } else { report::print(&tables(&usage)) }
 }
 

@@ -5,7 +5,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{DURATION, RehearsalReport, ReleaseSpec, annotation, is_default};
+use super::{DURATION, Objection, RehearsalReport, ReleaseSpec, annotation, is_default};
 use crate::quantity::seconds;
 
 /// The App's reason while the rehearsal of its latest release waits or runs.
@@ -84,9 +84,15 @@ pub struct RehearsalSpec {
     /// The App's settings at that time.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settings: RehearsalSettings,
-    /// Whether it tries an update of images: all processes start on copies of the volumes and databases.
+    /// Whether it is run like that of an update of images: all processes start on copies of the volumes and databases.
     #[serde(default, skip_serializing_if = "is_default")]
     pub update: bool,
+    /// Whether its release is a deployer's. It then copies new backups, and is held if it cannot be carried out.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub limited: bool,
+    /// Why a person must accept that release, whatever is found.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objections: Vec<Objection>,
 }
 
 /// The state of a rehearsal.

@@ -137,6 +137,15 @@ impl AppStatus {
     pub fn base_release(&self) -> Option<u32> {
         self.returned_to.or(self.latest_release)
     }
+
+    /// Where a person accepts or rejects the latest release, if it is held and the console has an address.
+    pub fn review_url(&self) -> Option<&str> {
+        let is_open = |seen: &&ReleaseRehearsal| {
+            Some(seen.release) == self.latest_release
+                && self.failure.as_ref().is_none_or(|failure| failure.release != seen.release)
+        };
+        self.rehearsal.as_ref().filter(is_open)?.review_url.as_deref()
+    }
 }
 
 /// An App in one word.
@@ -247,6 +256,9 @@ pub struct ReleaseRehearsal {
     /// Who has accepted it, if it is held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted_by: Option<String>,
+    /// The dashboard's page on which a person accepts or rejects the release, while it is held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub review_url: Option<String>,
 }
 
 /// What has come of a request to rehearse without a deploy.

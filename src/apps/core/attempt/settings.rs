@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{LARGEST, set};
-use crate::api::annotation::{DEPLOYED_AT, HELD, RELEASE_SETTINGS, SETTINGS_FROM_SOURCE, SETTINGS_OF};
+use crate::api::annotation::{DEPLOYED_AT, HELD, LIMITED_DEPLOY, RELEASE_SETTINGS, SETTINGS_FROM_SOURCE, SETTINGS_OF};
 use crate::api::{App, AppSpec, Exposure, Git, Process, Release};
 use crate::settings_file::source::Following;
-use crate::{connection, promotion, sites};
+use crate::{connection, limited, promotion, sites};
 
 /// The fields of the spec that [`with_settings`] takes.
 pub(super) const FIELDS: [&str; 11] = [
@@ -56,6 +56,9 @@ pub struct ReleaseSettings {
     is_held: bool,
     /// Whether its source is the connected branch.
     is_connected: bool,
+    /// Whether a limited caller has chosen its source or image. A retry or a rollback by a person does not end that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_limited: bool,
 }
 
 impl ReleaseSettings {
@@ -70,6 +73,7 @@ impl ReleaseSettings {
             promotion: app.annotations().get(promotion::ANNOTATION).cloned(),
             is_held: connection::is_held(app),
             is_connected: connection::follows(app),
+            is_limited: limited::has_deployed(app),
         }
     }
 
@@ -101,6 +105,7 @@ impl ReleaseSettings {
         if self.branch() != present.branch() {
             (self.spec.source, self.spec.image) = (present.spec.source, None);
             (self.following, self.settings_of) = (present.following, present.settings_of);
+            self.is_limited = present.is_limited;
         }
     }
 
@@ -114,6 +119,7 @@ impl ReleaseSettings {
         let deploy = app.annotations().get(DEPLOYED_AT).cloned().unwrap_or_default();
         set(app, SETTINGS_OF, self.settings_of.clone());
         set(app, HELD, self.is_held.then(|| deploy.clone()));
+        set(app, LIMITED_DEPLOY, self.is_limited.then(|| "true".into()));
         match self.following.clone() {
             Some(following) => Following { deploy, ..following }.write(app),
             None => set(app, SETTINGS_FROM_SOURCE, None),
@@ -188,6 +194,16 @@ mod tests {
         assert_eq!(written(earlier.clone(), present.clone())["processes"], with(json!({"kept": kept, "gone": {}})));
         present["exposure"] = json!("internal");
         assert_eq!(written(earlier, present)["processes"], with(json!({"kept": kept})));
+    }
+
+    #[test]
+    fn the_limits_of_a_deploy_return_with_its_source() {
+        let (mut of_deployer, mut of_person) = (app(json!({"image": "a"})), app(json!({"image": "b"})));
+        set(&mut of_deployer, LIMITED_DEPLOY, Some("true".into()));
+        let [marked, plain] = [&of_deployer, &of_person].map(ReleaseSettings::of);
+        marked.write(&mut of_person, |_| false);
+        plain.write(&mut of_deployer, |_| false);
+        assert!(limited::has_deployed(&of_person) && !limited::has_deployed(&of_deployer));
     }
 
     #[test]

@@ -18,6 +18,9 @@ use crate::config::Config;
 
 /// On the namespace of the source: its [`Consent`]s in JSON.
 pub const CONSENTS: &str = "shpyrd.io/preview-data";
+/// On the namespace of a preview that was created without a source of data. Deployers have a developer's rights there,
+/// so it never gets a copy later.
+pub const RULED_OUT: &str = "shpyrd.io/preview-without-data";
 /// On a database of a preview that begins as a copy, for those who see only its metadata. It gives no right.
 const COPY_OF: &str = "shpyrd.io/copy-of";
 
@@ -73,6 +76,11 @@ pub fn is_copy(database: &ObjectMeta) -> bool {
     database.annotations.as_ref().is_some_and(|all| all.contains_key(COPY_OF))
 }
 
+/// Whether the preview with this namespace has no copy, and can get none. That of an earlier release may have one.
+pub fn is_ruled_out(namespace: &ObjectMeta) -> bool {
+    namespace.annotations.as_ref().is_some_and(|all| all.contains_key(RULED_OUT))
+}
+
 /// The consent by which the project with the namespace `own` may have what one of its databases has [`claimed`].
 /// `source` is the namespace of that app. Nothing that a developer can write decides.
 ///
@@ -83,6 +91,11 @@ pub fn consent(own: &ObjectMeta, (app, database): (&str, &str), source: &ObjectM
         super::parent(own).zip(Origin::of(own)).ok_or("only a preview can start with the data of another app")?;
     if origin.from_fork {
         return Err("previews of forks do not get a copy of the data".into());
+    }
+    if is_ruled_out(own) {
+        return Err("this preview was created without data, and cannot get a copy later: an admin can make it start \
+            afresh with `bko-install app destroy --delete-data`"
+            .into());
     }
     let holds = |one: &Consent| Some(&one.uid) == origin.parent.as_ref() && one.database == database;
     consents(source).into_iter().find(holds).ok_or_else(|| {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::limits::Limits;
 use super::terms::{Terms, confine};
-use super::{PARENT, sizes};
+use super::{PARENT, data, sizes};
 use crate::api::{API_VERSION, App, AppSpec, Blob, Build, Source, annotation, label};
 use crate::config::Config;
 use crate::settings_file::source::{Following, app_folder};
@@ -81,6 +81,9 @@ impl Preview {
             let mut metadata = Live(object).decode_metadata().unwrap_or_default();
             metadata.set_label(PARENT, &parent.name_any());
             metadata.set_annotation(ORIGIN, &json::to_value(&origin).to_string());
+            if self.from_fork || data::source(parent).is_none() {
+                metadata.set_annotation(data::RULED_OUT, "true");
+            }
             if let Some(limits) = own_quota {
                 metadata.set_annotation(OWN_QUOTA, limits);
             }

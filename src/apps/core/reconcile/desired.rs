@@ -316,6 +316,7 @@ pub(super) fn composed(
 fn fitting(pass: &Pass<'_>, new: Option<ReleaseSpec>) -> Result<Option<ReleaseSpec>, Problem> {
     if let Some(new) = &new {
         crate::validate::order::check_release(pass.name, &new.processes, &new.bindings)?;
+        super::limited::check_release(pass, new)?;
         volumes::check(pass, &new.processes)?;
         quota::check_release(pass, &new.processes)?;
     }

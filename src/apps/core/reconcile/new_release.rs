@@ -78,6 +78,9 @@ fn create_as(pass: &mut Pass<'_>, spec: ReleaseSpec, made: Made) -> State {
     if let Some((point, live)) = UpdatePoint::of(pass.app).zip(pass.release(pass.status.live_release)) {
         point.mark(&spec, &live.spec, &mut metadata);
     }
+    if super::limited::is_limited(pass, &spec) {
+        metadata.annotations.get_or_insert_default().insert(annotation::LIMITED.into(), "true".into());
+    }
     rehearsals::stamp(pass, &spec, &mut metadata);
     let mut release = Release { metadata, spec, status: None };
     if let Some(settings) = settings {

@@ -8,13 +8,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::ResourceExt as _;
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, owns};
-use super::{Question, Write, bindings, cancel, images};
+use super::{Question, Write, bindings, cancel, images, safeguards};
 use crate::api::{
-    Binding, Rehearsal, RehearsalSettings, RehearsalSpec, Release, ReleaseRehearsal, ReleaseSpec, annotation, label,
+    Binding, Rehearsal, RehearsalPhase, RehearsalSettings, RehearsalSpec, Release, ReleaseRehearsal, ReleaseSpec,
+    annotation, label,
 };
 use crate::bindings::AddonKind;
 use crate::validate::RELEASE;
-use crate::{preview, project, render};
+use crate::{connection, preview, project, render};
 
 /// So many stay, beside those of the releases that are kept.
 const KEPT: usize = 20;
@@ -50,8 +51,13 @@ pub(super) fn answered(release: &Release) -> Option<String> {
 /// notes which deploy was the last.
 pub(super) fn stamp(pass: &Pass<'_>, spec: &ReleaseSpec, metadata: &mut ObjectMeta) {
     let mut mark = decide(pass, spec);
+    let is_guarded = safeguards::apply(pass, spec, metadata);
+    if is_guarded && spec.processes.contains_key(RELEASE) {
+        mark = mark.filter(|mark| is_asked(mark)).or(Some(ASKED));
+    }
     let is_declined = mark.is_some_and(|mark| !is_asked(mark) && mark != ENABLED);
-    if !is_declined && updates::is_rehearsed(pass, spec, metadata, mark.is_some()) {
+    let needs_whole_app = is_guarded && mark.is_some() && safeguards::needs_whole_app(spec);
+    if !is_declined && (needs_whole_app || updates::is_rehearsed(pass, spec, metadata, mark.is_some())) {
         // A controller of an earlier version knows only this mark, and must not roll out a held update either.
         mark = mark.filter(|mark| is_asked(mark)).or(Some(ASKED));
         metadata.annotations.get_or_insert_default().insert(annotation::REHEARSE_UPDATE.into(), ASKED.into());
@@ -149,8 +155,12 @@ pub(super) fn create(
     let highest = earlier.last().map(|last| last.spec.number).max(pass.status.latest_rehearsal).unwrap_or(0);
     let number = pass.plan.writes.iter().filter(is_new).fold(highest + 1, |number, _| number + 1);
     let live = pass.status.live_release.filter(|_| pass.preview.is_none());
-    let update = pass.release(release).is_some_and(is_of_update);
-    let spec = RehearsalSpec { app: pass.name.into(), number, release, request, candidate, live, settings, update };
+    let own = pass.release(release);
+    let update = own.is_some_and(is_of_update);
+    let limited = own.is_some_and(|own| safeguards::apply(pass, &own.spec, &own.metadata));
+    let objections = own.map(|own| safeguards::objections(pass, own)).unwrap_or_default();
+    let app = pass.name.into();
+    let spec = RehearsalSpec { app, number, release, request, candidate, live, settings, update, limited, objections };
     let metadata = render::labelled(pass.metadata(project::rehearsal(pass.name, number)), label::REHEARSAL, number);
     pass.write(Write::create(&Rehearsal { metadata, spec, status: None }));
     for old in earlier.into_iter().rev().skip(KEPT - 1) {
@@ -175,9 +185,12 @@ pub(super) fn cancel(pass: &mut Pass<'_>, rehearsal: &Rehearsal) {
 }
 
 /// What the App's status says of the rehearsal of a release.
-pub(super) fn summary(rehearsal: &Rehearsal, release: u32) -> ReleaseRehearsal {
+pub(super) fn summary(pass: &Pass<'_>, rehearsal: &Rehearsal, release: u32) -> ReleaseRehearsal {
     let accepted_by = rehearsal.status.as_ref().and_then(|status| Some(status.accepted.as_ref()?.by.clone()));
-    ReleaseRehearsal { number: rehearsal.spec.number, release, phase: rehearsal.phase(), accepted_by }
+    let (number, phase) = (rehearsal.spec.number, rehearsal.phase());
+    let is_held = phase == RehearsalPhase::Held && accepted_by.is_none();
+    let review_url = connection::rehearsal_url(pass.config, pass.name, number).filter(|_| is_held);
+    ReleaseRehearsal { number, release, phase, accepted_by, review_url }
 }
 
 /// Counts the Rehearsals, and ends those for which nothing waits. They are read only while one is under way, or if
@@ -189,7 +202,7 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
     }
     let all = all(pass)?;
     pass.status.latest_rehearsal = pass.status.latest_rehearsal.max(all.last().map(|last| last.spec.number));
-    pass.status.rehearsal = all.iter().rev().find_map(|one| Some(summary(one, one.spec.release?)));
+    pass.status.rehearsal = all.iter().rev().find_map(|one| Some(summary(pass, one, one.spec.release?)));
     for one in all.into_iter().filter(|one| !one.phase().has_ended()) {
         let is_over = |number| pass.release(Some(number)).is_none_or(|release| !release.phase().is_under_way());
         if one.spec.release.is_some_and(is_over) || cancel::names_rehearsal(pass, one.spec.number) {

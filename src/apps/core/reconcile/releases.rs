@@ -7,12 +7,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::cancel::CANCELLED;
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, owns};
 use super::environment::Environment;
-use super::{Write, new_images, process_secrets, rehearsals, status};
+use super::{Write, new_images, process_secrets, rehearsals, safeguards, status};
 use crate::api::{Reason, Release, ReleasePhase, RollbackAnswer};
 use crate::validate::{Problem, RELEASE};
 
 /// Ended Jobs are kept for their logs: those of so many releases, and of so many builds.
 pub(super) const JOBS: u32 = 3;
+/// The most releases that are kept for the restore points of a deployer's releases.
+const MOST_KEPT_FOR_UNDO: usize = 200;
 
 /// Notes a release that the status does not know yet, and returns it. That cancels the one that rolls.
 pub(super) fn count<'a>(pass: &mut Pass<'a>) -> Option<&'a Release> {
@@ -29,6 +31,7 @@ pub(super) fn count<'a>(pass: &mut Pass<'a>) -> Option<&'a Release> {
     // A rehearsal, a backup or a release command can take long, and the cancelled release must not stay half rolled.
     let is_slow = new.processes.contains_key(RELEASE)
         || rehearsals::is_needed(release)
+        || safeguards::apply(pass, new, &release.metadata)
         || new_images::at_risk(pass, release).is_some();
     if pass.status.rolling_since.take().is_some() && is_slow {
         let live = pass.status.live_release;
@@ -138,6 +141,7 @@ pub(super) fn keep_secrets(pass: &mut Pass<'_>) -> Option<Problem> {
 pub(super) fn prune(pass: &mut Pass<'_>) -> Step {
     let (running, latest) =
         ([pass.status.live_release, pass.status.target_release], pass.status.latest_release.unwrap_or(0));
+    let oldest_needed = safeguards::oldest_needed(pass);
     for (newer, release) in pass.releases.clone().into_iter().rev().enumerate() {
         let job = pass.job_of(&release.metadata);
         let unended = job.filter(|job| job::end(job).is_none());
@@ -148,7 +152,9 @@ pub(super) fn prune(pass: &mut Pass<'_>) -> Step {
         if release.phase().is_under_way() || unended.is_some() {
             continue;
         }
+        let is_needed = newer < MOST_KEPT_FOR_UNDO && oldest_needed.is_some_and(|oldest| release.spec.number >= oldest);
         if newer >= pass.config.keep.max(1)
+            && !is_needed
             && !running.contains(&Some(release.spec.number))
             && release.phase() != ReleasePhase::Live
         {

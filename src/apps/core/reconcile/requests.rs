@@ -6,8 +6,12 @@ use super::context::State;
 use crate::api::{App, AppPhase, AppStatus, RequestResult};
 use crate::attempt::Attempt;
 
-const MAX_RESULTS: usize = 20;
 const LONGEST_MESSAGE: usize = 300;
+
+impl RequestResult {
+    /// How many results the status of an App keeps.
+    pub const KEPT: usize = 20;
+}
 
 /// Records the result of the observed request, once the app has come to rest with it.
 pub(super) fn record(app: &App, status: &mut AppStatus, state: &State) {
@@ -47,5 +51,5 @@ pub(super) fn record(app: &App, status: &mut AppStatus, state: &State) {
         instances: able.map(|(name, process)| (name.clone(), process.desired)).collect(),
     };
     status.requests.insert(0, result);
-    status.requests.truncate(MAX_RESULTS);
+    status.requests.truncate(RequestResult::KEPT);
 }

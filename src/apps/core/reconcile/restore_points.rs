@@ -8,11 +8,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::context::Pass;
 use super::volume_points::{self, Lack};
-use super::{Write, bindings, new_images};
+use super::{Write, bindings, new_images, safeguards};
 use crate::api::{Binding, RESTORED_EARLIER, Reason, Release, RestorePoint, annotation};
 use crate::backup_source::BackupSource;
 use crate::bindings::Addon;
 use crate::data_kind::DataKind;
+use crate::limited;
 use crate::validate::Problem;
 
 /// Why a release command or a new image may not start.
@@ -61,6 +62,7 @@ fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) 
         return Ok(Vec::new());
     }
     let (risk, held) = match volumes {
+        Some(_) if limited::is_marked(&release.metadata) => ("processes", "the release was not started"),
         Some(_) => ("new image", "the new image was not started"),
         None => ("release command", "the release command was not run"),
     };
@@ -99,9 +101,14 @@ fn all(pass: &mut Pass<'_>, release: &Release, volumes: Option<BTreeSet<&str>>) 
     )))
 }
 
-/// Whether a release waits for backups. An update does unless it was told not to, whatever the App says.
+/// Whether a release needs verified backups, whatever the App says: a deployer's, and an update unless it has declined.
+fn is_required(pass: &Pass<'_>, release: &Release) -> bool {
+    release.is_backed_up_update() || safeguards::apply(pass, &release.spec, &release.metadata)
+}
+
+/// Whether a release waits for backups.
 fn is_wanted(pass: &Pass<'_>, release: &Release) -> bool {
-    release.is_backed_up_update() || pass.app.spec.rollout.backup != Some(false)
+    is_required(pass, release) || pass.app.spec.rollout.backup != Some(false)
 }
 
 /// The value of the annotation by which a release asks for its backups, and finds them again.
@@ -127,7 +134,7 @@ fn point(pass: &mut Pass<'_>, release: &Release, kind: DataKind, addon: Option<&
     let dump = source.data.backups.iter().find(|backup| backup.request.as_ref() == Some(&request));
     let asked = source.metadata.annotations.as_ref().and_then(|all| all.get(annotation::BACKUP_AT));
     let is_unanswered = source.unanswered_request().is_some();
-    let is_wanted = is_wanted(pass, release);
+    let (is_wanted, is_required) = (is_wanted(pass, release), is_required(pass, release));
     // Also if the log has come since: a migration would wait for the dump's locks, and hold up the app behind it.
     let is_coming = dump.map_or(is_unanswered && asked == Some(&request), |dump| dump.phase == "Running");
     if pass.config.backup.url.is_empty() {
@@ -138,14 +145,16 @@ fn point(pass: &mut Pass<'_>, release: &Release, kind: DataKind, addon: Option<&
         return Ok(RestorePoint { time: Some(MicroTime(pass.instant)), ..RestorePoint::default() });
     }
     match dump {
-        Some(dump) if dump.phase == "Proved" || (dump.phase == "Unproved" && !release.is_backed_up_update()) => {
+        Some(dump) if dump.phase == "Proved" || (dump.phase == "Unproved" && !is_required) => {
             let time = dump.started_at.as_ref().map(|time| MicroTime(time.0));
             Ok(RestorePoint { time, backup: Some(dump.name.clone()), ..RestorePoint::default() })
         }
         _ if !is_wanted => missing("rollout.backup is false"),
         Some(dump) if !is_coming => Err(Lack::Failed(format!("its backup {} failed", dump.name))),
         // It is the way out of an outage.
-        None if release.spec.reason == Reason::Rollback => missing("rollbacks do not wait for a backup"),
+        None if release.spec.reason == Reason::Rollback && !is_required => {
+            missing("rollbacks do not wait for a backup")
+        }
         None if source.database().is_external() && source.is_opted_out(None) => {
             missing("the database is external and has no spec.backups")
         }
@@ -163,11 +172,11 @@ fn point(pass: &mut Pass<'_>, release: &Release, kind: DataKind, addon: Option<&
     }
 }
 
-/// The way back from a new image that has failed, if it may have changed the files of a volume.
+/// The way back from a new image that has failed, if it may have changed the files of a volume, or is a deployer's.
 pub(super) fn way_back_from_image(release: &Release) -> Option<String> {
-    release.restore_points().iter().find(|point| point.data_kind() == DataKind::Volume && point.time.is_some())?;
-    let number = release.spec.number;
-    Some(format!("if the new image has damaged data, `bko-install app rollback --data-before v{number}` returns both"))
+    let has_volume = release.restore_points().iter().any(|it| it.data_kind() == DataKind::Volume && it.time.is_some());
+    let undo = release.undo_command().filter(|_| has_volume || limited::is_marked(&release.metadata))?;
+    Some(format!("if the new image has damaged data, `{undo}` returns both"))
 }
 
 /// What a release command that was cut short means for the databases, and the way back.
@@ -176,21 +185,15 @@ pub(super) fn way_back(pass: &Pass<'_>, release: &Release) -> Option<String> {
     points.first()?;
     let names = listed(&Vec::from_iter(points.iter().map(|point| (point.data_kind(), point.database.clone()))));
     let mut said = vec![format!("{names} may be partly migrated")];
-    let has_point = |release: &Release| release.restore_points().iter().any(|point| point.time.is_some());
-    let back = |number: u32| format!("`bko-install app rollback --data-before v{number}`");
     if let Some(live) = pass.status.live_release {
-        if has_point(release) {
-            said.push(format!(
-                "{} rolls back to v{live} and restores the data from just before the command",
-                back(number)
-            ));
+        if let Some(undo) = release.undo_command() {
+            said.push(format!("`{undo}` rolls back to v{live} and restores the data from just before the command"));
         }
         // A second try starts from what the first has left.
         let mut earlier = pass.releases.iter().filter(|one| (live + 1..number).contains(&one.spec.number));
-        if let Some(first) = earlier.find(|one| has_point(one)).map(|one| one.spec.number) {
+        if let Some((first, undo)) = earlier.find_map(|one| Some((one.spec.number, one.undo_command()?))) {
             said.push(format!(
-                "the release command of v{first} also ran, and {} restores the state before that one",
-                back(first)
+                "the release command of v{first} also ran, and `{undo}` restores the state before that one"
             ));
         }
     } else {

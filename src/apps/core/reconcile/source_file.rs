@@ -7,6 +7,7 @@ use serde_json::json;
 use super::context::{Pass, State, Step, Stop, ask};
 use super::{Question, Write, environment};
 use crate::api::{App, AppPhase, Build, BuildPhase, ReadySubject, label};
+use crate::limited::{self, Rights};
 use crate::rehearsal_request::is_rehearsal_build;
 use crate::settings_file::opening::Guards;
 use crate::settings_file::source::{Following, SourceFile};
@@ -111,7 +112,24 @@ fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_auto
         |why: validate::Problem| State::new(AppPhase::Failed, why.reason, format!("{}: {}", file.place, why.message));
     validate::spec(&app.spec, pass.config).map_err(invalid)?;
     super::schedules::check(pass, &app.spec).map_err(invalid)?;
+    let volumes = pass.observed.volumes.iter().map(|volume| &**volume);
+    let before = limited::established(pass.app);
+    limited::check(rights(pass, following, is_automatic), &before, &app.spec, volumes).map_err(|why| {
+        let error = format!("{}: {}", file.place, why.error);
+        refusal(limited::SETTINGS_FORBIDDEN, error::Problem { error, ..why })
+    })?;
     Ok(app)
+}
+
+/// The rights with which a build's file is applied. As with opening the app, an admin's hold only for the own build.
+fn rights(pass: &Pass<'_>, following: &Following, is_automatic: bool) -> Rights {
+    if limited::has_deployed(pass.app) {
+        Rights::Deployer
+    } else if following.may_open(is_automatic) || pass.preview.is_some() {
+        Rights::Admin
+    } else {
+        Rights::Developer
+    }
 }
 
 fn check_opens_nothing(app: &App, file: &SourceFile) -> Result<(), error::Problem> {

@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::Write;
 use super::context::Pass;
-use crate::api::{RestorePoint, VolumePhase, annotation};
+use crate::api::{RestorePoint, Volume, VolumePhase, annotation};
 
 /// Why data lacks the restore point that it should have.
 pub(super) enum Lack {
@@ -19,16 +19,20 @@ pub(super) fn missing(why: &str) -> RestorePoint {
     RestorePoint { missing: Some(why.into()), ..RestorePoint::default() }
 }
 
+/// Whether the installation, the volume or its app has switched its backups off.
+pub(super) fn are_backups_off(pass: &Pass<'_>, volume: &Volume) -> bool {
+    let own = volume.spec.backups.as_ref().and_then(|backups| backups.enabled);
+    let of_app = pass.app.spec.volumes.get(volume.metadata.name()).and_then(|request| request.backups);
+    !pass.config.backup.volumes || own.or(of_app) == Some(false)
+}
+
 /// Asks for a backup under the name `request`, and returns its point once it is verified.
 pub(super) fn point(pass: &mut Pass<'_>, name: &str, request: &str, is_wanted: bool) -> Result<RestorePoint, Lack> {
     let Some(volume) = pass.observed.volumes.iter().find(|volume| volume.metadata.name() == name) else {
         return Ok(missing("the volume was not found"));
     };
     let status = volume.status.clone().unwrap_or_default();
-    let enabled = volume.spec.backups.as_ref().and_then(|backups| backups.enabled);
-    if !pass.config.backup.volumes
-        || enabled.or(pass.app.spec.volumes.get(name).and_then(|it| it.backups)) == Some(false)
-    {
+    if are_backups_off(pass, volume) {
         return Ok(missing("its backups are off"));
     }
     let asked = volume.metadata.annotation(annotation::BACKUP_AT);

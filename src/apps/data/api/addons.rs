@@ -1,13 +1,14 @@
 //! The endpoints for add-ons, their backups, and bindings. None waits: a client polls the add-on until it is ready.
 
-use bko_api::need::{DEVELOPER, VIEWER};
-use bko_api::{Call, Endpoint, Operation, Reason, Right};
+use bko_api::need::{DEPLOYER, DEVELOPER, VIEWER};
+use bko_api::{Call, Endpoint, Operation, Reason};
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::deletion::Deletion;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::data_loss;
 use crate::api::Reported;
 use crate::api::console::open;
 use crate::api::routes::Events;
@@ -32,8 +33,8 @@ pub(crate) struct ResourceDeletion {
 impl ResourceDeletion {
     /// Refuses a caller who asks to delete data, and may not.
     pub(super) fn authorise(&self, call: &Call) -> Outcome {
-        if self.delete_data && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
-            let failure = because(Reason::Forbidden, "only an admin of the project may delete data");
+        if self.delete_data && !data_loss::is_allowed(call) {
+            let failure = data_loss::refusal("delete data");
             return Err(failure.hint("ask an admin of the project, or delete it and keep its data"));
         }
         Ok(())
@@ -105,7 +106,7 @@ pub(crate) const LIST_DATABASE_BACKUPS: Operation<(), (), Vec<DatabaseBackup>> =
     Operation::get("/api/projects/{project}/resources/{kind}/{name}/backups", "listDatabaseBackups", VIEWER)
         .summary("Lists the newest backups of a database.");
 pub(crate) const BACK_UP_DATABASE: Operation<(), (), BackupRequest> =
-    Operation::post("/api/projects/{project}/resources/{kind}/{name}/backups", "backUpDatabase", DEVELOPER)
+    Operation::post("/api/projects/{project}/resources/{kind}/{name}/backups", "backUpDatabase", DEPLOYER)
         .summary("Starts a backup now.")
         .audited_as("Back up a database");
 pub(crate) const RESTORE_DATABASE: Operation<(), DatabaseRestore, Resource> =
@@ -166,14 +167,16 @@ async fn get(call: Call) -> Outcome<Resource> {
 }
 
 async fn create(call: Call, body: NewResource) -> Outcome<Reported<Resource>> {
+    data_loss::check_new(&call, &body.spec.clone().into())?;
     let events = Events::default();
     let ctx = open(&call, events.sink()).await?;
     Ok(events.with(spec::create(&ctx, body).await?))
 }
 
 async fn update(call: Call, body: ResourceSettings) -> Outcome<Resource> {
-    let (kind, name) = named(&call)?;
-    spec::update(&open(&call, drop).await?, kind, name, body).await
+    let ((kind, name), ctx) = (named(&call)?, open(&call, drop).await?);
+    data_loss::check_patch(&call, &ctx, (kind.into(), name), body.spec.clone().into()).await?;
+    spec::update(&ctx, kind, name, body).await
 }
 
 async fn delete(call: Call, asked: ResourceDeletion) -> Outcome<DeletedResource> {
@@ -204,9 +207,8 @@ async fn upgrade(call: Call, body: DatabaseUpgrade) -> Outcome<UpgradeRequest> {
     let (AddonKind::Postgres, name) = named(&call)? else {
         return Err(because(Reason::NotFound, "only Postgres add-ons can be upgraded"));
     };
-    if body.delete_kept && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
-        return Err(because(Reason::Forbidden, "only an admin of the project may delete data")
-            .hint("ask an admin of the project"));
+    if body.delete_kept && !data_loss::is_allowed(&call) {
+        return Err(data_loss::refusal("delete data"));
     }
     upgrade::request(&open(&call, drop).await?, name, &body).await
 }

@@ -1,12 +1,14 @@
 //! The endpoints for data safety, and for the backups of volumes, buckets and key-value stores. Only a fetch waits.
 
-use bko_api::need::{DEVELOPER, SIGNED_IN, VIEWER};
+use bko_api::need::{DEPLOYER, DEVELOPER, SIGNED_IN, VIEWER};
 use bko_api::socket::Socket;
 use bko_api::{Call, Endpoint, Operation, Reason, Right, WebSocket};
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::data_kind::DataKind;
 use bko_base::clock::Clock;
+use serde_json::json;
 
+use super::data_loss;
 use crate::api::NoDetails;
 use crate::api::console::{Console, open};
 use crate::data::api::addons::BackupRequest;
@@ -32,7 +34,7 @@ pub(crate) const LIST_DATA_BACKUPS: Operation<(), (), Vec<DatabaseBackup>> =
     Operation::get("/api/projects/{project}/data/{kind}/{name}/backups", "listDataBackups", VIEWER)
         .summary("Lists the backups of a volume or add-on, even a deleted one.");
 pub(crate) const BACK_UP_DATA: Operation<(), (), BackupRequest> =
-    Operation::post("/api/projects/{project}/data/{kind}/{name}/backups", "backUpData", DEVELOPER)
+    Operation::post("/api/projects/{project}/data/{kind}/{name}/backups", "backUpData", DEPLOYER)
         .summary("Starts a backup of a volume or add-on now.")
         .audited_as("Back up data");
 pub(crate) const RESTORE_DATA: Operation<(), DataRestore, Data> =
@@ -105,8 +107,9 @@ async fn get(call: Call) -> Outcome<Data> {
 }
 
 async fn configure(call: Call, body: BackupSettings) -> Outcome<Data> {
-    let (kind, name) = named(&call)?;
-    backups::configure(&open(&call, drop).await?, kind, name, &body).await
+    let ((kind, name), ctx) = (named(&call)?, open(&call, drop).await?);
+    data_loss::check_patch(&call, &ctx, (kind, name), json!({"backups": body.patch()})).await?;
+    backups::configure(&ctx, kind, name, &body).await
 }
 
 async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {

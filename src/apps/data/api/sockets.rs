@@ -10,11 +10,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::data_loss;
 use crate::api::NoDetails;
 use crate::api::console::open;
 use crate::data::api::addons::named;
 use crate::data::ops::addons::import::{self, Imported};
 use crate::data::ops::addons::server::{self, Server};
+use crate::data::ops::backups::history::last_verified;
 use crate::ops::{Context, Outcome, because, failed, usage};
 use crate::processes::api::sockets::{CommandEnd, CommandStart, ended, project, refuse_instance, refuse_process};
 use crate::processes::ops::exec::{self, End, while_open};
@@ -45,7 +47,8 @@ pub(crate) struct ExportStart {
 pub(crate) struct ImportStart {
     /// What the input is. SQL runs as it is, in a transaction that the end of the input commits.
     pub format: DumpFormat,
-    /// Whether all that the database holds is dropped first. Otherwise it must have no table.
+    /// Whether all that the database holds is dropped first. Otherwise it must have no table. Unless the caller is an
+    /// admin of the project, a new backup must be verified after the socket is ready and before the first input.
     #[serde(default)]
     pub replace: bool,
 }
@@ -127,9 +130,17 @@ async fn client(call: Call, start: CommandStart, mut socket: Socket) -> Outcome<
 
 async fn load(call: Call, start: ImportStart, mut socket: Socket) -> Outcome<ImportEnd> {
     let (ctx, server) = database(&call, &socket).await?;
+    let ((kind, name), needs_backup) = (named(&call)?, start.replace && !data_loss::is_allowed(&call));
+    let earlier_backup = if needs_backup { last_verified(&ctx, kind.into(), name).await? } else { None };
     socket.output.ready(json!({"input": Input::Stream})).await;
     // The client may first back the database up, and no transaction must be open meanwhile.
     let first = socket.input.next().await?.ok_or_else(|| usage("the dump is empty"))?;
+    if needs_backup && last_verified(&ctx, kind.into(), name).await? <= earlier_backup {
+        let failure = data_loss::refusal("replace a database without a backup");
+        return Err(
+            failure.hint("nothing was changed; leave out --no-backup, or ask an admin of the project to run it")
+        );
+    }
     let rest = stream::try_unfold(socket.input, |mut input| async move {
         Outcome::Ok(input.next().await?.map(|chunk| (chunk, input)))
     });

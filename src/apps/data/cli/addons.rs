@@ -10,7 +10,7 @@ pub(crate) mod postgres;
 pub(crate) mod redis;
 pub(crate) mod shown;
 pub(crate) mod switch;
-mod upgrade;
+pub(crate) mod upgrade;
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ use crate::data::ops::addons::Resource;
 use crate::data::ops::addons::spec::{NewResource, ResourceSettings};
 use crate::deploy::cli::follow::ChangeArgs;
 use crate::deploy::ops::order::Order;
-use crate::ops::{Outcome, failed, instant, usage};
+use crate::ops::{Outcome, because, instant, usage};
 use crate::processes::api::sockets::CommandStart;
 use crate::processes::cli::{remote, terminal};
 use crate::projects::cli::health::warn_if_stale;
@@ -253,8 +253,14 @@ pub(crate) async fn kind_of(
     }
     match Vec::from_iter(app.addons().await?.iter().filter(|one| one.name == name && fits(one)))[..] {
         [only] => Ok(only.kind),
-        [] if that == "exists" => Err(failed(format!("no add-on \"{name}\" {that}")).hint(missing_hint(name))),
-        [] => Err(failed(format!("no add-on \"{name}\" {that}")).hint("list the add-ons with `bko-install app info`")),
+        [] => {
+            let hint = if that == "exists" {
+                missing_hint(name)
+            } else {
+                "list the add-ons with `bko-install app info`".into()
+            };
+            Err(because(bko_base::error::Reason::NotFound, format!("no add-on \"{name}\" {that}")).hint(hint))
+        }
         _ => Err(usage(format!("several add-ons are named \"{name}\"")).hint("pass --kind")),
     }
 }

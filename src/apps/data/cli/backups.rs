@@ -1,6 +1,7 @@
 //! The verbs `backups`, `backup`, `fetch` and `accept-empty`, which the kinds of data share. Shell.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bko_apps_core::data_kind::DataKind;
 use bko_base::quantity::size;
@@ -9,10 +10,13 @@ use serde_json::{Map, Value, json};
 
 use super::addons::{WaitArgs, shown};
 use super::download;
+use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::backups::{ACCEPT_EMPTY, FETCH_FILE};
 use crate::data::ops::backups::BackupSettings;
 use crate::data::ops::backups::fetch::Fetch;
+use crate::deploy::cli::wait::requested;
+use crate::deploy::ops::follow::awaited::Awaited;
 use crate::ops::{Outcome, failed, refused};
 use crate::processes::cli::terminal;
 
@@ -107,11 +111,23 @@ pub(super) async fn list(cli: &Cli, kind: DataKind, name: &str) -> Outcome {
 
 pub(super) async fn back_up(cli: &Cli, kind: DataKind, name: &str, wait: &WaitArgs) -> Outcome {
     let app = cli.open().await?;
-    let request = app.request_backup(kind, name).await?;
+    let request = app.request_backup(kind, name).await?.request;
     if wait.no_wait {
-        return cli.print(&request, &format!("Requested. See `bko-install app {} backups {name}`.", kind.verb()));
+        let json = json!({"request": request});
+        return requested(cli, &app, &Awaited::Backup { kind, name: name.into(), request }, json);
     }
-    let backup = app.until_backed_up(kind, name, &request.request, wait.timeout).await?;
+    follow(cli, &app, (kind, name), &request, wait.timeout).await
+}
+
+/// Waits for the backup of a request, and shows it. Fails unless it is verified.
+pub(crate) async fn follow(
+    cli: &Cli,
+    app: &Backend,
+    (kind, name): (DataKind, &str),
+    request: &str,
+    limit: Duration,
+) -> Outcome {
+    let backup = app.until_backed_up(kind, name, request, limit).await?;
     if backup.phase != "Proved" {
         let how = if backup.phase == "Unproved" { "could not be verified" } else { "has failed" };
         return Err(failed(format!("the backup of {name} {how}: {}", backup.message.unwrap_or_default())));

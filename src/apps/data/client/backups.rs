@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_api::Reason;
 use bko_apps_core::api::{BACKUPS, DataStatus, DatabaseBackup};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::data_kind::DataKind;
@@ -14,13 +15,14 @@ use crate::data::ops::addons::Resource;
 use crate::data::ops::backups::Data;
 use crate::data::ops::backups::restore::DatabaseRestore;
 use crate::data::ops::objects::absent;
-use crate::ops::{Outcome, failed};
+use crate::ops::{Outcome, because, failed};
 
 /// The state of an object and of its backups.
 pub(crate) struct BackupState {
     phase: String,
     message: String,
     backups: Vec<DatabaseBackup>,
+    pending_requests: Vec<String>,
     /// What is wrong with the object's backups, or else when they are taken.
     pub(crate) note: Option<String>,
     /// Why the list of backups may be out of date.
@@ -48,11 +50,13 @@ impl Backend {
             let database = self.addon(kind, name).await?;
             let (note, warning) = (database.condition(BACKUPS), database.backups_warning());
             let backups = database.status_as::<DataStatus>().backups;
-            return Ok(BackupState { phase: database.phase, message: database.message, backups, note, warning });
+            let Resource { phase, message, pending_requests, .. } = database;
+            return Ok(BackupState { phase, message, backups, pending_requests, note, warning });
         }
-        let Data { piece, phase, message, schedule, backups, warning, .. } = self.data(kind, name).await?;
+        let Data { piece, phase, message, schedule, backups, pending_requests, warning, .. } =
+            self.data(kind, name).await?;
         let note = Some(piece.detail).filter(|detail| !detail.is_empty()).or(schedule);
-        Ok(BackupState { phase, message, backups, note, warning })
+        Ok(BackupState { phase, message, backups, pending_requests, note, warning })
     }
 
     /// Takes a backup, and waits until it has succeeded or failed.
@@ -69,7 +73,8 @@ impl Backend {
         limit: Duration,
     ) -> Outcome<DatabaseBackup> {
         let look = |state: Option<BackupState>| {
-            let BackupState { backups, phase, message, .. } = state.ok_or_else(|| absent(kind, name))?;
+            let BackupState { backups, phase, message, pending_requests, .. } =
+                state.ok_or_else(|| absent(kind, name))?;
             let running = backups.iter().find(|one| one.phase == "Running").map(|one| match &one.message {
                 Some(progress) => format!("backup {}: {progress}", one.name),
                 None => format!("backup {} is running", one.name),
@@ -77,6 +82,14 @@ impl Backend {
             match backups.into_iter().find(|one| one.request.as_deref() == Some(request) && one.phase != "Running") {
                 Some(backup) => Ok(PollResult::Done(backup)),
                 None if phase == "Failed" => Err(failed(format!("{kind} {name} failed: {message}"))),
+                None if running.is_none() && !pending_requests.iter().any(|pending| pending == request) => {
+                    let why = format!(
+                        "{kind} {name} has no backup for this request: a later request has replaced it, or the backup \
+                         is no longer kept"
+                    );
+                    let hint = format!("see `bko-install app {} backups {name}`", kind.verb());
+                    Err(because(Reason::NotFound, why).hint(hint))
+                }
                 None => {
                     Ok(running
                         .map_or(PollResult::Waiting("the backup has not started yet".into()), PollResult::Working))

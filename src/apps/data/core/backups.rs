@@ -22,4 +22,4 @@ mod restore;
 mod schedule;
 
 pub use self::health::{due, has_failed, trouble};
-pub use self::schedule::{check, check_database};
+pub use self::schedule::{check, check_database, weakening};

@@ -53,6 +53,9 @@ pub struct Resource {
     pub spec: Map<String, Value>,
     /// The status of its object.
     pub status: Map<String, Value>,
+    /// The requests for a backup or an upgrade that have not begun yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_requests: Vec<String>,
     /// When it was made.
     pub created_at: Option<Time>,
 }
@@ -86,6 +89,7 @@ impl Resource {
             variables,
             spec: part("spec"),
             status: part("status"),
+            pending_requests: objects::pending_requests(object),
             created_at: object.creation_timestamp(),
         }
     }
@@ -176,6 +180,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_request_is_pending_until_the_controller_has_begun_it() {
+        let upgrade = json!({"format": bko_apps_data_core::postgres::upgrade::FORMAT, "id": "u", "action": "cancel"});
+        let annotations = json!({
+            "shpyrd.io/backup-at": "b", bko_apps_data_core::postgres::upgrade::REQUEST: upgrade.to_string(),
+        });
+        for (begun, want) in [("a", &["b", "u"][..]), ("b", &["u"])] {
+            let status = json!({"observedBackupRequest": begun});
+            let object = json!({"metadata": {"name": "db", "annotations": annotations}, "status": status});
+            let object: DynamicObject = bko_base::json::from_value(&object).unwrap();
+            assert_eq!(Resource::new(AddonKind::Postgres, &object, &[]).pending_requests, want);
+        }
+    }
 
     #[test]
     fn the_status_of_an_earlier_spec_is_not_believed() {

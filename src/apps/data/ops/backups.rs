@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use self::history::History;
-use super::objects::{annotate, existing, patch, status};
+use super::objects::{annotate, existing, patch, pending_requests, status};
 use super::safety::{Judge, Piece, lack};
 use crate::ops::context::{Context, Outcome, Reason, because, ready, usage, uuid};
 
@@ -48,6 +48,9 @@ pub(crate) struct Data {
     pub(crate) settings: DataBackups,
     /// The newest first.
     pub(crate) backups: Vec<DatabaseBackup>,
+    /// The requests for a backup that have not begun yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) pending_requests: Vec<String>,
     /// Why that list may be out of date.
     pub(crate) warning: Option<String>,
 }
@@ -131,6 +134,7 @@ pub(crate) async fn get(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Da
         phase: source.phase.unwrap_or_else(|| "Pending".into()),
         settings: source.backups,
         backups: history.backups(name, Some(&object)),
+        pending_requests: pending_requests(&object),
         warning: history.warning(),
     })
 }

@@ -1,7 +1,9 @@
 //! Reads and writes the object of a volume or an add-on, whatever its kind. Shell.
 
 use bko_apps_core::api::AddonStatus;
+use bko_apps_core::api::annotation::BACKUP_AT;
 use bko_apps_core::data_kind::DataKind;
+use bko_apps_data_core::postgres::upgrade;
 use bko_base::{dns, json, printable};
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
@@ -39,6 +41,15 @@ pub(crate) fn absent(kind: DataKind, name: &str) -> Failure {
     let (verb, name) = (kind.verb(), printable::line(name, 64));
     because(Reason::NotFound, format!("{kind} \"{name}\" does not exist"))
         .hint(format!("see `bko-install app {verb} list`, or create it with `bko-install app {verb} create`"))
+}
+
+/// The requests for a backup and for an upgrade that an object has, and that the controller has not begun.
+pub(super) fn pending_requests(object: &DynamicObject) -> Vec<String> {
+    let asked = object.metadata.annotations.as_ref().and_then(|all| all.get(BACKUP_AT));
+    let backup = asked.filter(|request| object.data["status"]["observedBackupRequest"] != request.as_str());
+    let upgrade = upgrade::Request::of(&object.metadata).map(|request| request.id);
+    let upgrade = upgrade.filter(|id| upgrade::progress(&status(object), id).is_none());
+    backup.cloned().into_iter().chain(upgrade).collect()
 }
 
 /// An object's phase and conditions. A volume's status has the same fields as an add-on's.

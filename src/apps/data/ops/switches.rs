@@ -6,6 +6,7 @@ use bko_apps_core::volume_moves;
 use bko_base::error::{Code, Failure};
 
 use crate::deploy::ops::deploy::{Deploy, Settings};
+use crate::deploy::ops::limits;
 use crate::ops::context::{Context, Outcome, refused};
 use crate::ops::event::Event;
 use crate::settings::ops::config;
@@ -17,6 +18,7 @@ pub(crate) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
 
 /// The same for an App that has just been read.
 pub(crate) async fn require_consent_on(ctx: &Context, app: &App, deploy: &Deploy) -> Outcome {
+    limits::check_options(ctx, deploy)?;
     keep_restored_volumes(app, deploy)?;
     let file = deploy.settings.as_ref().map(|settings| (settings.place.as_str(), &settings.spec.bindings[..]));
     if app.spec.bindings.is_empty() && file.is_none_or(|(_, bindings)| bindings.is_empty()) {

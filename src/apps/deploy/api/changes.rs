@@ -2,15 +2,15 @@
 
 use axum::body::Body;
 use axum::http::header::CONTENT_LENGTH;
-use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::need::{DEPLOYER, VIEWER};
 use bko_api::{Call, Endpoint, Operation, Reason, Right, Upload};
 use bko_apps_core::settings_file;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::api::Reported;
 use crate::api::console::open;
 use crate::api::routes::Events;
-use crate::api::{Reported, Wait};
 use crate::deploy::api::bodies::{
     ConfigChange, DeployOptions, DeployQuery, Deployment, Redeploy, Resize, Restart, Rollback, Scale, check_sha256,
     check_text,
@@ -21,9 +21,22 @@ use crate::deploy::ops::order::{Order, Submitted};
 use crate::deploy::ops::store::streams::relayed;
 use crate::deploy::ops::store::{LARGEST_SOURCE, Sources};
 use crate::ops::{Context, Outcome, because, usage};
+use crate::projects::api::projects::{hide_build_values, may_see_values};
 use crate::rehearsals::ops::rehearse::RehearsalRequest;
 
 type Answer = Outcome<Reported<Submitted>>;
+
+/// What to cancel, and whether to wait.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CancelQuery {
+    /// Whether to answer only once the controller has acted.
+    #[serde(default)]
+    pub wait: bool,
+    /// Cancel only this release, and fail unless it is in progress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<u32>,
+}
 
 /// What was under way when a cancel came.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
@@ -47,57 +60,57 @@ pub(crate) struct StoredSource {
 }
 
 pub(crate) const GET_SOURCE: Operation<(), (), StoredSource> =
-    Operation::get("/api/sources/{project}/{sha256}", "getSource", DEVELOPER)
+    Operation::get("/api/sources/{project}/{sha256}", "getSource", DEPLOYER)
         .summary("Checks whether a project has uploaded an archive.");
 pub(crate) const PUT_SOURCE: Operation<(), Upload, StoredSource> =
-    Operation::put("/api/sources/{project}/{sha256}", "putSource", DEVELOPER)
+    Operation::put("/api/sources/{project}/{sha256}", "putSource", DEPLOYER)
         .summary("Uploads a gzipped tar archive of up to 512 MiB.")
         .audited_as("Upload a source");
 pub(crate) const CHECK_DEPLOY: Operation<DeployQuery, Deployment, Checked> =
-    Operation::post("/api/projects/{project}/deploy/check", "checkDeploy", DEVELOPER)
+    Operation::post("/api/projects/{project}/deploy/check", "checkDeploy", DEPLOYER)
         .summary("Validates a deploy before its source is packed, without changing anything.");
 pub(crate) const DEPLOY: Operation<DeployOptions, Deployment, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/deploy", "deploy", DEVELOPER)
+    Operation::post("/api/projects/{project}/deploy", "deploy", DEPLOYER)
         .summary("Deploys a source archive, a Git repository, a prebuilt image, or processes with their own images.")
         .audited_as("Deploy")
         .versioned();
 pub(crate) const REHEARSE: Operation<DeployQuery, Deployment, RehearsalRequest> =
-    Operation::post("/api/projects/{project}/rehearse", "rehearse", DEVELOPER)
+    Operation::post("/api/projects/{project}/rehearse", "rehearse", DEPLOYER)
         .summary("Builds and rehearses a deploy, without releasing it.")
         .audited_as("Rehearse")
         .versioned();
 pub(crate) const REDEPLOY: Operation<(), Redeploy, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/redeploy", "redeploy", DEVELOPER)
+    Operation::post("/api/projects/{project}/redeploy", "redeploy", DEPLOYER)
         .summary("Creates a new release with the same content, or retries a change that has just failed.")
         .audited_as("Deploy again")
         .versioned();
 pub(crate) const RETRY: Operation<(), Restart, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/retry", "retry", DEVELOPER)
+    Operation::post("/api/projects/{project}/retry", "retry", DEPLOYER)
         .summary("Makes the last change again that failed, was refused or was cancelled.")
         .audited_as("Retry a failed change")
         .versioned();
 pub(crate) const RESTART: Operation<(), Restart, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/restart", "restart", DEVELOPER)
+    Operation::post("/api/projects/{project}/restart", "restart", DEPLOYER)
         .summary("Restarts all instances of the live release.")
         .audited_as("Restart")
         .versioned();
 pub(crate) const ROLLBACK: Operation<(), Rollback, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/rollback", "rollback", DEVELOPER)
+    Operation::post("/api/projects/{project}/rollback", "rollback", DEPLOYER)
         .summary("Rolls back to an earlier release.")
         .audited_as("Roll back")
         .versioned();
 pub(crate) const SCALE: Operation<(), Scale, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/scale", "scale", DEVELOPER)
+    Operation::post("/api/projects/{project}/scale", "scale", DEPLOYER)
         .summary("Sets the number of instances of process types.")
         .audited_as("Scale")
         .versioned();
 pub(crate) const RESIZE: Operation<(), Resize, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/resize", "resize", DEVELOPER)
+    Operation::post("/api/projects/{project}/resize", "resize", DEPLOYER)
         .summary("Sets the instance size of process types.")
         .audited_as("Resize instances")
         .versioned();
-pub(crate) const CANCEL: Operation<Wait, (), Cancelled> =
-    Operation::post("/api/projects/{project}/cancel", "cancel", DEVELOPER)
+pub(crate) const CANCEL: Operation<CancelQuery, (), Cancelled> =
+    Operation::post("/api/projects/{project}/cancel", "cancel", DEPLOYER)
         .summary("Cancels the build or release that is in progress.")
         .audited_as("Cancel a deploy")
         .versioned();
@@ -105,7 +118,7 @@ pub(crate) const LIST_CONFIG_VARS: Operation<(), (), Listing> =
     Operation::get("/api/projects/{project}/secrets", "listConfigVars", VIEWER)
         .summary("Lists the names of config vars.");
 pub(crate) const CHANGE_CONFIG_VARS: Operation<(), ConfigChange, Reported<Submitted>> =
-    Operation::put("/api/projects/{project}/secrets", "changeConfigVars", DEVELOPER)
+    Operation::put("/api/projects/{project}/secrets", "changeConfigVars", DEPLOYER)
         .summary("Sets and unsets config vars, in one release.")
         .audited_as("Change config vars")
         .versioned();
@@ -154,7 +167,11 @@ async fn require_archive(ctx: &Context, deploy: &Deploy) -> Outcome {
 }
 
 async fn check(call: Call, query: DeployQuery, body: Deployment) -> Outcome<Checked> {
-    permitted(&call, query, body).await?.check(&open(&call, drop).await?).await
+    let mut checked = permitted(&call, query, body).await?.check(&open(&call, drop).await?).await?;
+    if !may_see_values(&call) {
+        hide_build_values(&mut checked.spec);
+    }
+    Ok(checked)
 }
 
 async fn deploy(call: Call, query: DeployOptions, body: Deployment) -> Answer {
@@ -232,9 +249,9 @@ async fn config_vars(call: Call) -> Outcome<Listing> {
     hidden::listing(&open(&call, drop).await?).await
 }
 
-async fn cancel(call: Call, Wait { wait }: Wait) -> Outcome<Cancelled> {
+async fn cancel(call: Call, CancelQuery { wait, release }: CancelQuery) -> Outcome<Cancelled> {
     let ctx = open(&call, drop).await?;
-    let (build, release) = crate::deploy::ops::cancel::cancel(&ctx, wait).await?;
+    let (build, release) = crate::deploy::ops::cancel::cancel(&ctx, wait, release).await?;
     let rehearsal =
         if build.or(release).is_none() { crate::deploy::ops::cancel::rehearsal(&ctx, wait).await? } else { None };
     Ok(Cancelled { build, release, rehearsal })

@@ -1,6 +1,6 @@
 //! The way of an image from one app to another. The caller needs the same right in both.
 
-use bko_api::need::{DEVELOPER, VIEWER};
+use bko_api::need::{DEPLOYER, VIEWER};
 use bko_api::{Call, Caller, Endpoint, Operation, Reason, Right};
 use bko_apps_core::promotion::Promotion;
 use bko_apps_core::{preview, validate};
@@ -26,7 +26,7 @@ struct Pipeline {
     from: Option<Stage>,
     /// The apps that were last promoted from it, and that the caller may view.
     to: Vec<Stage>,
-    /// All other apps that the caller may change, without previews.
+    /// All other apps that the caller may deploy, without previews.
     others: Vec<String>,
 }
 
@@ -47,7 +47,7 @@ pub(crate) const GET_PROMOTION: Operation<PromotionQuery, (), Plan> =
     Operation::get("/api/projects/{project}/promotion", "getPromotion", VIEWER)
         .summary("Shows what a promotion would change. Requires the same permission in the other app.");
 pub(crate) const PROMOTE: Operation<(), Promote, Reported<Submitted>> =
-    Operation::post("/api/projects/{project}/promotion", "promote", DEVELOPER)
+    Operation::post("/api/projects/{project}/promotion", "promote", DEPLOYER)
         .summary("Releases the image that another app runs. Requires the same permission in that app.")
         .audited_as("Promote")
         .versioned();
@@ -71,7 +71,7 @@ async fn enter(call: &Call, from: &str, right: Right) -> Outcome {
     validate::name(from).map_err(|fault| usage(format!("from: {fault}")))?;
     let Some(caller) = signed_in(call) else { return Ok(()) };
     if !caller.may(right, Some(from)) && !is_pipeline_token(call, caller, from, right).await? {
-        let role = if right == Right::View { "viewer" } else { "developer" };
+        let role = if right == Right::View { "viewer" } else { "deployer" };
         let what = format!("you need the role {role} in {from}, or that app does not exist, or it is a preview");
         let hint = if caller.ceiling.as_ref().is_some_and(|limit| limit.project.is_some()) {
             "a token that is limited to one project can promote only from the app of the last promotion, and \
@@ -97,7 +97,7 @@ async fn plan(call: Call, PromotionQuery { from }: PromotionQuery) -> Outcome<Pl
 }
 
 async fn release(call: Call, Promote { from, release, note }: Promote) -> Outcome<Reported<Submitted>> {
-    enter(&call, &from, Right::Change).await?;
+    enter(&call, &from, Right::Deploy).await?;
     submit(&call, Order::Promote { from, release }, note).await
 }
 
@@ -112,7 +112,7 @@ async fn pipeline(call: Call) -> Outcome<Pipeline> {
             pipeline.from = last.map(|last| Stage { project: last.from, release: last.release });
             continue;
         }
-        if call.caller.may(Right::Change, Some(&project)) && preview::parent(&app.metadata).is_none() {
+        if call.caller.may(Right::Deploy, Some(&project)) && preview::parent(&app.metadata).is_none() {
             pipeline.others.push(project.clone());
         }
         let last = last.filter(|last| last.from == own && call.caller.may(Right::View, Some(&project)));

@@ -9,8 +9,7 @@ use bko_api_client::reason;
 use bko_apps_core::api::{Blob, Git, Source};
 use bko_apps_core::settings_file::source::join;
 use bko_apps_core::{foreign_files, settings_file};
-use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::report::complain;
+use bko_engine::cli::exit::{Failure, with_result};
 use clap::Args;
 use serde_json::json;
 
@@ -22,6 +21,7 @@ use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::deploy::ops::deploy::{Checked, Deploy, Settings};
 use crate::deploy::ops::order::Order;
+use crate::mcp;
 use crate::ops::{Outcome, instant, usage};
 use context::{Context, Top};
 
@@ -117,6 +117,7 @@ pub(crate) async fn prepare(
     purpose: Purpose,
 ) -> Outcome<(Backend, Deploy)> {
     let (folder, is_dry) = (args.folder.as_path(), purpose != Purpose::Release);
+    cli.tool.iter().try_for_each(|_| mcp::confine(folder))?;
     if !folder.is_dir() {
         return Err(usage(format!("{} is not a folder", folder.display())));
     }
@@ -141,6 +142,7 @@ pub(crate) async fn prepare(
     let wider = wider.transpose()?.flatten();
     let above = wider.as_ref().map(|top| top.folder.as_path()).or(context.as_ref().map(|it| it.folder.as_path()));
     let top = above.unwrap_or(folder);
+    cli.tool.iter().try_for_each(|_| mcp::confine(top))?;
     warn_if_behind(top);
     let uncommitted = (commit.is_some() && file.is_none()).then(|| file_on_disk(folder)).flatten();
     let advise = |failure: Failure| advise_commit(failure, uncommitted);
@@ -173,7 +175,7 @@ pub(crate) async fn prepare(
         author: None,
         rehearse,
     };
-    if !is_dry {
+    if !is_dry && cli.tool.is_none() {
         crate::data::cli::addons::switch::ask(&app, &mut deploy).await.map_err(advise)?;
     }
     if is_of_folder && builds && purpose != Purpose::Review {
@@ -181,7 +183,14 @@ pub(crate) async fn prepare(
         let checked = app.check(&deploy).await.map_err(advise)?;
         let extent = if wider.is_some() { "the contexts in" } else { "all of" };
         above.iter().for_each(|above| cli.say(&format!("The source includes {extent} {}", above.display())));
-        let tree = committed.filter(|_| above.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
+        let mut tree = committed.filter(|_| above.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
+        // An agent deploys the working tree by default, and may not have thought of .gitignore.
+        if cli.tool.is_some()
+            && commit.is_none()
+            && let Some(names) = tree.remove_files(mcp::is_private)
+        {
+            cli.say(&format!("Not uploaded, because they may hold secrets: {names}. Set variables with `set_config`"));
+        }
         let sha256 = upload(cli, &app, &checked, tree).await?;
         deploy.author = commit.as_ref().map(|commit| commit.author.clone());
         let blob = Some(Blob { sha256, url: None, r#ref: commit.map(|commit| commit.hash) });
@@ -302,12 +311,8 @@ async fn upload(cli: &Cli, app: &Backend, checked: &Checked, mut tree: Tree) -> 
         selected = archive::select(&mut tree, &checked.spec, builder);
     }
     if let Err(Refusal { reason, message }) = selected {
-        complain(&format!("error: {reason}: {message}"));
-        if cli.json {
-            // A reader that has gone must not turn the failure into a success.
-            drop(cli.show(&json!({"app": app.name(), "ok": false, "reason": reason, "message": message}), ""));
-        }
-        return Err(Failure::silent(Code::Failed));
+        cli.explain(&format!("{reason}: {message}"));
+        return Err(with_result(json!({"app": app.name(), "reason": reason, "message": message}), None));
     }
     let count = |files: usize| format!("{files} file{}", if files == 1 { "" } else { "s" });
     cli.say(&match tree.files() {

@@ -6,8 +6,7 @@ mod steps;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::report::complain;
+use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::screen::line::Mark;
 use bko_runtime::os::Stops;
 use clap::Args;
@@ -15,10 +14,12 @@ use futures::future::maybe_done;
 use serde_json::{Value, json};
 
 pub(crate) use self::live::Live;
-use crate::api::{Backend, Wait};
+use super::wait;
+use crate::api::Backend;
 use crate::cli::session::Cli;
-use crate::deploy::api::changes::{CANCEL, Cancelled};
+use crate::deploy::api::changes::{CANCEL, CancelQuery, Cancelled};
 use crate::deploy::ops::follow::Report;
+use crate::deploy::ops::follow::awaited::Awaited;
 use crate::deploy::ops::order::{Order, Submitted};
 use crate::ops::{Outcome, failed, instant};
 use crate::projects::cli::inspect::{latest_rehearsal, rehearsal_json, summary};
@@ -75,28 +76,47 @@ impl ChangeArgs {
         let mut stop = pin!(maybe_done(stops.next()));
         let submitted = unless_stopped(write, stop.as_mut()).await?;
         written.iter().for_each(|written| cli.say(written));
-        let (request, version) = (&submitted.request, &submitted.version);
         if self.no_wait {
-            return requested(cli, app, &json!({"app": app.name(), "request": request, "version": version}));
+            let json = json!({"app": app.name(), "request": submitted.request, "version": submitted.version});
+            return wait::requested(cli, app, &Awaited::Change(submitted), json);
         }
-        let live = Live::start(cli);
-        let followed = live.as_ref().map_or_else(|| Ok(app.clone()), |live| app.reporting_to(live.events()))?;
-        let following = Box::pin(follow(&followed, &submitted, stop));
-        let report = match live {
-            Some(live) => live.during(following, mark).await?,
-            None => following.await?,
-        };
-        let ((mut json, text), seconds) = (summary(app, &report.info), (report.ended - start).as_secs_f64());
-        (json["request"], json["seconds"]) = (json!(request), json!((seconds * 1000.0).round() / 1000.0));
-        (json["ok"], json["version"]) = (json!(report.problem.is_none()), json!(version));
-        (json["added"], json["removed"]) = (json!(report.types.added), json!(report.types.removed));
-        if cli.json
-            && let Some(rehearsal) = latest_rehearsal(app, &report.info.status).await
-        {
-            json["rehearsal"] = rehearsal_json(&rehearsal);
-        }
-        end(cli, report, json, &format!("{text}\nTime       {seconds:.1} s"))
+        show_until_end(cli, app, &submitted, start, stop).await
     }
+}
+
+/// Follows a request that another command has written, with the output that this command would have had.
+pub(super) async fn resume(cli: &Cli, app: &Backend, submitted: &Submitted, start: Instant) -> Outcome {
+    let mut stops = Stops::listen()?;
+    show_until_end(cli, app, submitted, start, maybe_done(stops.next())).await
+}
+
+async fn show_until_end(
+    cli: &Cli,
+    app: &Backend,
+    submitted: &Submitted,
+    start: Instant,
+    stop: impl Future<Output = ()>,
+) -> Outcome {
+    let (request, version) = (&submitted.request, &submitted.version);
+    let live = Live::start(cli);
+    let followed = live.as_ref().map_or_else(|| Ok(app.clone()), |live| app.reporting_to(live.events()))?;
+    let following = Box::pin(follow(&followed, submitted, stop));
+    let report = match live {
+        Some(live) => live.during(following, mark).await?,
+        None => following.await?,
+    };
+    let ((mut json, text), seconds) = (summary(app, &report.info), (report.ended - start).as_secs_f64());
+    (json["request"], json["seconds"]) = (json!(request), json!((seconds * 1000.0).round() / 1000.0));
+    (json["ok"], json["version"]) = (json!(report.problem.is_none()), json!(version));
+    (json["added"], json["removed"]) = (json!(report.types.added), json!(report.types.removed));
+    (json["requestBuild"], json["requestRelease"]) = (json!(report.build), json!(report.release));
+    if cli.json
+        && report.release.is_none_or(|own| Some(own) == report.info.status.latest_release)
+        && let Some(rehearsal) = latest_rehearsal(app, &report.info.status).await
+    {
+        json["rehearsal"] = rehearsal_json(&rehearsal);
+    }
+    end(cli, report, json, &format!("{text}\nTime       {seconds:.1} s"))
 }
 
 async fn follow(app: &Backend, submitted: &Submitted, stop: impl Future<Output = ()>) -> Outcome<Report> {
@@ -134,14 +154,13 @@ fn interrupted(fate: &str) -> Failure {
     Failure { code: Code::Interrupted, ..failed(format!("interrupted; the request {fate}")) }
 }
 
-fn requested(cli: &Cli, app: &Backend, json: &Value) -> Outcome {
-    cli.show(json, &format!("Requested. See `bko-install app info -a {}`.", app.name()))
-}
-
 fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Value, success: &str) -> Outcome {
     let Some(((reason, message), cause)) = problem.zip(info.cause) else { return cli.show(&json, success) };
-    complain(&format!("error: {cause}"));
-    complain(&match (info.status.live_release, info.status.target_release) {
+    cli.explain(&cause);
+    if let Some(url) = &cause.review_url {
+        json["reviewUrl"] = json!(url);
+    }
+    cli.warn(&match (info.status.live_release, info.status.target_release) {
         (Some(live), Some(target)) if live != target => {
             format!("v{live} is still the live release, but the processes are at v{target}.")
         }
@@ -150,20 +169,17 @@ fn end(cli: &Cli, Report { info, problem, log_tail, .. }: Report, mut json: Valu
         (None, _) => "No release is live.".into(),
     });
     if info.status.returned_to.is_some() && info.status.phase == Some(bko_apps_core::api::AppPhase::Failed) {
-        complain("The failed change is not kept in the app's settings. `bko-install app retry` makes it again.");
+        cli.warn("The failed change is not kept in the app's settings. `bko-install app retry` makes it again.");
     }
-    if cli.json {
-        (json["reason"], json["message"]) = (reason.into(), message.into());
-        (json["logTail"], json["hint"]) = (json!(log_tail), json!(cause.hint));
-        // A reader that has gone must not turn the failure into a success.
-        drop(cli.show(&json, ""));
-    }
-    Err(Failure { hint: cause.hint, ..Failure::silent(Code::Failed) })
+    (json["reason"], json["message"]) = (reason.into(), message.into());
+    (json["logTail"], json["hint"]) = (json!(log_tail), json!(cause.hint));
+    Err(exit::with_result(json, cause.hint))
 }
 
 pub(crate) async fn cancel(cli: &Cli, no_wait: bool) -> Outcome {
     let app = &cli.open().await?;
-    let Cancelled { build, release, rehearsal } = app.call(CANCEL, &[]).query(&Wait { wait: !no_wait }).send().await?;
+    let query = CancelQuery { wait: !no_wait, release: None };
+    let Cancelled { build, release, rehearsal } = app.call(CANCEL, &[]).query(&query).send().await?;
     let mut json = json!({"app": app.name(), "build": build, "release": release});
     if let Some(number) = rehearsal {
         json["rehearsal"] = json!(number);
@@ -172,7 +188,7 @@ pub(crate) async fn cancel(cli: &Cli, no_wait: bool) -> Outcome {
     let names = names.map(|(what, number)| number.map(|number| format!("{what}{number}")));
     match Vec::from_iter(names.into_iter().flatten()).join(" and ").as_str() {
         "" => cli.show(&json, "Nothing to cancel: no build or release is in progress."),
-        _ if no_wait => requested(cli, app, &json),
+        _ if no_wait => cli.show(&json, &format!("Requested. See `bko-install app info -a {}`.", app.name())),
         what => cli.show(&json, &format!("Cancelled {what}.")),
     }
 }

@@ -136,6 +136,7 @@ fn show(cli: &Cli, release: &Release, types: &Types, rehearsal: Option<&Rehearsa
         ("Processes", list(&Vec::from_iter(spec.processes.keys().cloned()))),
         ("Add-ons", list(&Vec::from_iter(spec.bindings.iter().map(Binding::to_string)))),
         ("Restore", list(&Vec::from_iter(release.restore_points().iter().map(ToString::to_string)))),
+        ("Undo", release.undo_command().filter(|_| spec.number > 1)),
         ("Variables", list(&variables(release))),
         ("Env", process_variables(spec)),
         ("Added", list(&types.added)),

@@ -8,10 +8,16 @@ use super::change::write;
 use crate::ops::context::{Context, Outcome, Reason, because, until};
 use crate::rehearsals::ops::rehearsals;
 
-/// Returns the numbers of the build and of the release that were under way.
-pub(crate) async fn cancel(ctx: &Context, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
+/// Returns the numbers of the build and of the release that were under way. With `only`, it ends nothing but that
+/// release.
+pub(crate) async fn cancel(ctx: &Context, wait: bool, only: Option<u32>) -> Outcome<(Option<u32>, Option<u32>)> {
     ctx.app().await?;
     let (build, release) = until(|| under_way(ctx)).await?;
+    if let Some(number) = only.filter(|_| only != release) {
+        let failure = because(Reason::Refused, format!("v{number} is not in progress, so nothing was cancelled"));
+        return Err(failure.hint("see `bko-install app releases`"));
+    }
+    let build = build.filter(|_| only.is_none());
     let names = [build.map(|number| format!("b{number}")), release.map(|number| format!("v{number}"))];
     let names = Vec::from_iter(names.into_iter().flatten()).join(",");
     if !names.is_empty() {

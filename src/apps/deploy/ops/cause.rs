@@ -4,7 +4,7 @@ mod databases;
 
 use std::fmt::{self, Display, Formatter};
 
-use bko_apps_core::api::{App, AppPhase, AppStatus, BuildFailure, Release};
+use bko_apps_core::api::{App, AppPhase, AppStatus, BuildFailure, Release, WAITING_FOR_ACCEPTANCE};
 use bko_apps_core::root;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,9 @@ pub struct Cause {
     pub tail: Option<String>,
     /// How to mend it.
     pub hint: Option<String>,
+    /// The page on which a person accepts or rejects the release, if it is held.
+    #[serde(default, rename = "reviewUrl", skip_serializing_if = "Option::is_none")]
+    pub review_url: Option<String>,
 }
 
 impl Cause {
@@ -44,14 +47,9 @@ impl Cause {
         {
             return Self::of_build(app, number, failure);
         }
-        if let Some(held) = status.rehearsal.as_ref().filter(|_| reason == bko_apps_core::api::WAITING_FOR_ACCEPTANCE)
-            && let Ok(rehearsal) = crate::rehearsals::ops::rehearsals::get(ctx, held.number).await
-        {
-            return Self {
-                tail: rehearsal.status.and_then(|status| status.log_tail),
-                hint: status.hint.clone(),
-                ..cause
-            };
+        if let Some(held) = status.rehearsal.as_ref().filter(|_| reason == WAITING_FOR_ACCEPTANCE) {
+            let rehearsal = crate::rehearsals::ops::rehearsals::get(ctx, held.number).await.ok();
+            return Self { tail: rehearsal.and_then(|one| one.status?.log_tail), ..cause }.with_review(status);
         }
         let own = status.hint.clone().filter(|_| ready(&status.conditions).0 == reason);
         if own.is_none() && reason == "RootImage" && ctx.app().await.is_ok_and(|found| has_process_image(&found)) {
@@ -60,6 +58,14 @@ impl Cause {
         }
         let logs = format!("see the app's output with `bko-install app logs -n 20 -a {app}`");
         Self { hint: own.or((reason == "CrashLoop").then_some(logs)), ..cause }
+    }
+
+    /// Adds how a person decides about the release, if this cause is its hold.
+    pub(crate) fn with_review(self, status: &AppStatus) -> Self {
+        if self.reason != WAITING_FOR_ACCEPTANCE {
+            return self;
+        }
+        Self { hint: status.hint.clone(), review_url: status.review_url().map(str::to_owned), ..self }
     }
 
     /// Why the app has failed, if it has.
@@ -75,14 +81,14 @@ impl Cause {
         let place = [Some(format!("build {number}")), failure.line.map(|line| format!("line {line}")), failure.step];
         let place = Vec::from_iter(place.into_iter().flatten()).join(": ");
         let message = format!("{place}: {}", first.unwrap_or(&failure.cause));
-        Self { reason: failure.reason, message, tail: rest.map(str::to_owned), hint }
+        Self { reason: failure.reason, message, tail: rest.map(str::to_owned), hint, review_url: None }
     }
 
     /// Why a release did not become live, if it did not.
     pub(crate) fn of_release(release: &Release) -> Option<Self> {
         let status = release.status.clone()?;
         let reason = ready(&status.conditions).0.to_owned();
-        Some(Self { reason, message: status.cause?, tail: status.log_tail, hint: status.hint })
+        Some(Self { reason, message: status.cause?, tail: status.log_tail, hint: status.hint, review_url: None })
     }
 }
 

@@ -14,6 +14,7 @@ use bko_runtime::lock;
 use kube::ResourceExt as _;
 
 use super::follow::{Before, Goal, Request};
+use super::limits;
 use crate::ops::context::{Context, Outcome, Reason, because, refused, until, usage, uuid};
 use crate::ops::update::set_annotation;
 use crate::ops::version;
@@ -114,7 +115,7 @@ impl Change {
         marks.extend(goal.is_deploy().then_some((annotation::FAILED_CHANGE, None)));
         let is_rebuild = goal.stamp.as_ref().is_some_and(|(key, _)| *key == annotation::REBUILD_AT);
         let (guards, opened) = (Mutex::new(Guards::default()), Mutex::new(Vec::new()));
-        let edit = |app: &mut App| {
+        let edit = |app: &mut App| -> Outcome {
             *lock(&guards) = Guards::of(app);
             if let Some(following) = Following::of(app).filter(|_| is_rebuild) {
                 Following { is_rebuilt: true, ..following }.write(app);
@@ -124,7 +125,13 @@ impl Change {
             // A deploy refers to its own stamp.
             app.annotations_mut().extend(goal.stamp.clone().map(|(key, value)| (key.into(), value)));
             let before = app.spec.clone();
-            edit(app).map(|()| *lock(&opened) = sites::opened(&before, &app.spec))
+            edit(app)?;
+            *lock(&opened) = sites::opened(&before, &app.spec);
+            if ctx.is_limited() {
+                limits::mark(app, &goal);
+            }
+            Request::keep_handle(app, &token, &goal);
+            Ok(())
         };
         let app = write(ctx, &marks, &edit).await?;
         for (name, access) in lock(&opened).iter() {
@@ -212,7 +219,9 @@ pub(crate) async fn write(ctx: &Context, marks: &[(&str, Option<String>)], edit:
         let mut app = ctx.app().await?;
         // The update holds only if the App is still the one that was checked.
         version::check(ctx, &app)?;
+        let before = Box::new(app.clone());
         edit(&mut app)?;
+        limits::check(ctx, &before, &app).await?;
         marks.iter().for_each(|(key, value)| set_annotation(&mut app, key, value.clone()));
         Ok(app)
     })

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::Change;
 use super::follow::Goal;
+use super::limits;
 use crate::data::ops::{addons, volumes};
 use crate::ops::context::{Context, Outcome, refused, usage};
 use crate::ops::update::set_annotation;
@@ -84,6 +85,7 @@ impl Deploy {
         let (before, config) = (before?, config.ok());
         let mut app = before.clone();
         self.apply(&mut app, config.as_ref())?;
+        limits::check(ctx, &before, &app).await?;
         crate::data::ops::switches::require_consent_on(ctx, &before, self).await?;
         let status = before.status.clone().unwrap_or_default();
         let releases = if status.latest_release.is_some() { ctx.list::<Release>("").await? } else { Vec::new() };
@@ -114,7 +116,9 @@ impl Deploy {
         };
         let app = ctx.app().await?;
         version::check(ctx, &app)?;
-        self.apply(&mut app.clone(), config)?;
+        let mut after = app.clone();
+        self.apply(&mut after, config)?;
+        limits::check(ctx, &app, &after).await?;
         let is_named = |old: &&Binding| spec.bindings.iter().any(|new| new.kind == old.kind && new.name == old.name);
         for old in app.spec.bindings.iter().filter(|old| !is_named(old)) {
             ctx.warn(format!("{place} does not list {old}, so the add-on is detached; its data is kept"));
@@ -139,6 +143,7 @@ impl Deploy {
             }
             _ => new,
         });
+        self.end_limits(app);
         self.ask_for_file(app);
         self.ask_for_rehearsal(app)?;
         // The build of an archive whose settings come from a file must not warn of an unread one.
@@ -160,6 +165,15 @@ impl Deploy {
     fn commit(&self) -> Option<Commit> {
         let id = self.source.as_ref()?.blob.as_ref()?.r#ref.as_ref()?;
         Some(Commit::new(id, self.subject.as_deref().unwrap_or_default(), self.author.as_ref()?))
+    }
+
+    /// Removes the marks of earlier limited callers as far as this deploy replaces their changes. If its own caller is
+    /// limited, the same update sets them again.
+    fn end_limits(&self, app: &mut App) {
+        app.annotations_mut().remove(annotation::LIMITED_DEPLOY);
+        if self.settings.is_some() || self.rehearse == Some(false) {
+            app.annotations_mut().remove(annotation::LIMITED);
+        }
     }
 
     /// The annotation names this deploy, and so holds for no later one.

@@ -1,11 +1,13 @@
 //! Follows a request to what runs. Shell.
 
 mod audience;
+pub(crate) mod awaited;
 mod endings;
 mod handle;
 mod outcome;
 mod output;
 pub(crate) mod progress;
+mod recorded;
 pub(crate) mod standing;
 
 use std::collections::BTreeMap;
@@ -17,7 +19,7 @@ use bko_apps_core::api::{
 };
 use bko_apps_core::attempt::Attempt;
 use bko_apps_core::config::RoutingMode;
-use bko_apps_core::{job, project, validate};
+use bko_apps_core::{job, limited, project, validate};
 use bko_apps_data_core::rehearsal_report;
 use futures::StreamExt as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -76,6 +78,10 @@ pub struct Report {
     pub problem: Option<Problem>,
     /// The last lines of the build, the release command or the instance that failed.
     pub log_tail: Option<String>,
+    /// The build that was made for the request.
+    pub build: Option<u32>,
+    /// The release that was made for the request.
+    pub release: Option<u32>,
     /// When the end was known, before the lookups for this report.
     #[serde(skip, default = "instant")]
     pub ended: Instant,
@@ -110,7 +116,7 @@ impl Request {
     /// `advise` gets what somebody who stops following can do next, whenever that changes.
     pub async fn follow(&mut self, mut advise: impl FnMut(String)) -> Outcome<Report> {
         let (mut heard, mut running, mut advice) = (instant(), None, String::new());
-        let mut endings = endings::watch(&self.ctx);
+        let (mut endings, mut is_first_look) = (endings::watch(&self.ctx), true);
         loop {
             if std::mem::replace(&mut advice, self.progress.advice(&self.ctx.name)) != advice {
                 advise(advice.clone());
@@ -130,12 +136,16 @@ impl Request {
                 }
             };
             let status = app.status.clone().unwrap_or_default();
+            if std::mem::take(&mut is_first_look)
+                && let Some(report) = self.recorded_report(&app, &status).await
+            {
+                return Ok(report);
+            }
             self.maintenance = app.spec.maintenance;
             let (reason, message) = ready(&status.conditions);
             let latest = app.annotations().get(annotation::REQUEST);
             if latest != Some(&self.token) {
-                let stamp = self.goal.stamp.as_ref();
-                let is_replaced = stamp.is_some_and(|(key, value)| app.annotations().get(*key) != Some(value));
+                let is_replaced = self.is_replaced(&app);
                 if let Some(failed) = Attempt::of(&app).filter(|failed| self.has_failed_as(failed, is_replaced)) {
                     return Ok(self.end(&status, Some((failed.reason.as_str(), failed.message.as_str()))).await);
                 }
@@ -184,6 +194,12 @@ impl Request {
                     audience = without_advice.map(|sentence| format!("{sentence} {outage}"));
                 }
                 audience.into_iter().for_each(|sentence| self.ctx.emit(Event::Notice(sentence)));
+                let live = report.info.live.as_ref().filter(|live| limited::is_marked(&live.metadata));
+                if let Some(undo) = live.and_then(Release::undo_command).filter(|_| self.before.live_release.is_some())
+                {
+                    let notice = format!("If this release has damaged data, a developer can undo it with `{undo}`.");
+                    self.ctx.emit(Event::Notice(notice));
+                }
             }
             return Ok(report);
         }
@@ -282,8 +298,12 @@ impl Request {
         }
         let types = self.types.take().map(|(_, types)| types).unwrap_or_default();
         let problem = problem.map(|(reason, message)| (reason.into(), message.into()));
-        let info = Info { status: status.clone(), live, cause, maintenance: self.maintenance };
-        Report { info, types, problem, log_tail, ended }
+        // What a superseded request finds in the status belongs to a later one.
+        let is_superseded = cause.as_ref().is_some_and(|cause| cause.reason == "Superseded");
+        let (build, release) =
+            if is_superseded { (None, None) } else { self.made(status.latest_build, status.latest_release) };
+        let info = Info::without_requests(status.clone(), live, cause, self.maintenance);
+        Report { info, types, problem, log_tail, build, release, ended }
     }
 }
 

@@ -97,7 +97,9 @@ impl Origin {
 
     /// Fails as the promotion would, and writes nothing. Returns the App as it would be.
     async fn check(&self, to: &Context, mut app: App, config: Option<&Config>) -> Outcome<App> {
+        let before = app.clone();
         self.apply(&mut app, config)?;
+        super::limits::check(to, &before, &app).await?;
         // A promotion releases the App's own bindings, which a rollback may have left behind.
         switches::require_consent(to, &Deploy::default()).await.map_err(|failure| match failure.code {
             Code::Refused => failure

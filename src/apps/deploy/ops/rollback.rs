@@ -4,9 +4,9 @@
 
 use bko_apps_core::api::{App, Release, annotation};
 use bko_apps_core::data_kind::DataKind;
-use bko_apps_core::project;
 use bko_apps_core::restore_point::Moves;
 use bko_apps_core::rollback::{self, ConfigChoice, ConfigReturn, Options};
+use bko_apps_core::{limited, project};
 use k8s_openapi::api::core::v1::Secret;
 
 use super::change::{Change, deployed};
@@ -56,13 +56,20 @@ impl Change {
     pub async fn rollback(ctx: &Context, to: Rollback) -> Outcome<Self> {
         let (app, releases) = (ctx.app().await?, ctx.list::<Release>("").await?);
         version::check(ctx, &app)?;
-        let target = match to.release {
-            Some(number) => releases.iter().find(|release| release.spec.number == number),
-            None => rollback::previous(&releases, app.status.as_ref().and_then(|status| status.live_release)),
-        };
+        let find = |number: Option<u32>| releases.iter().find(|release| Some(release.spec.number) == number);
+        let live = app.status.as_ref().and_then(|status| status.live_release);
+        let target = if to.release.is_some() { find(to.release) } else { rollback::previous(&releases, live) };
+        let mut number = to.release;
+        if ctx.is_limited() {
+            let missing = || refused("there is no such earlier release").hint("see `bko-install app releases`");
+            let (live, target) = find(live).zip(target).ok_or_else(missing)?;
+            limited::check_rollback(&app, &live.spec, target, to.images)?;
+            // `previous` may be another release by the time that the controller answers.
+            number = Some(target.spec.number);
+        }
         // The controller says why a release is missing or trimmed.
         let options = options(ctx, &app, target.filter(|release| !release.is_trimmed()), to.config).await?;
-        let release = to.release.map_or("previous".into(), |number| number.to_string());
+        let release = number.map_or("previous".into(), |number| number.to_string());
         Ok(Self::rollback_with(&release, &Options { images: to.images, ..options }, &Moves::default()))
     }
 

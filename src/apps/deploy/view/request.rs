@@ -65,7 +65,8 @@ impl RequestState {
         let (state, cause) = match &standing.ending {
             None => (State::Running, None),
             Some(Ending::Succeeded) => (State::Succeeded, None),
-            Some(Ending::Failed(cause)) => (State::Failed, Some(cause.clone())),
+            Some(Ending::Failed(cause)) if standing.is_earlier => (State::Failed, Some(cause.clone())),
+            Some(Ending::Failed(cause)) => (State::Failed, Some(cause.clone().with_review(&now.status))),
             Some(Ending::Superseded) => (State::Superseded, None),
         };
         let (stages, has_ended) = (stages(&standing, state, now), state != State::Running);

@@ -5,7 +5,8 @@ use bko_api::need::VIEWER;
 use bko_api::{Call, Lines, Operation};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::project::{FORWARDER, PUSH_SECRET};
-use bko_apps_drains::store::wire::{Found, PROXY, SERVICE, Search, StoredLine, TOKEN_HEADER};
+use bko_apps_drains::store::wire::{Around, Found, PROXY, SERVICE, Search, StoredLine, TOKEN_HEADER};
+use bko_base::mask::Masker;
 use bko_base::printable;
 use bko_base::value::syntax;
 use http::{HeaderValue, StatusCode};
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::feed::{Feed, KEEP_ALIVE, feeding};
 use crate::api::stream::{Item, Line};
-use crate::logs::ops::logs::terms;
+use crate::logs::ops::logs::{Entry, Excerpt, has_words, terms};
 use crate::ops::Event;
 use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, timestamp, usage};
 
@@ -27,7 +28,7 @@ const DEFAULT_LIMIT: u32 = 500;
 
 /// Which lines of the log store are wanted.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct StoredLogSearch {
     /// Only those of a process type or add-on, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
     pub of: Option<String>,
@@ -41,6 +42,13 @@ pub(crate) struct StoredLogSearch {
     pub until: Option<String>,
     /// How many of the newest matching lines are returned, from 1 to 5000. Default: 500.
     pub limit: Option<u32>,
+    /// Also this many lines of the same instance before and after each match, from 0 to 100. At most 100 matches are
+    /// then returned.
+    pub context: Option<u32>,
+    /// The same, only before each match. It overrides `context`.
+    pub before_context: Option<u32>,
+    /// The same, only after each match. It overrides `context`.
+    pub after_context: Option<u32>,
 }
 
 pub(crate) const SEARCH_STORED_LOGS: Operation<StoredLogSearch, (), Lines<Item>> =
@@ -51,11 +59,14 @@ pub(super) async fn search(call: Call, query: StoredLogSearch) -> Outcome<Respon
     let search = stored_search(query)?;
     let feed = Feed::of(&call, true);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
-    let found = find(&ctx, &search).await?;
+    let mut found = find(&ctx, &search).await?;
+    if let Some(masker) = feed.masker() {
+        found.lines = without_masked_matches(found.lines, &search, &masker);
+    }
     let work = async move {
         let warnings = warnings(&found);
-        for StoredLine { time, instance, pod, text } in found.lines {
-            let line = Line { id: None, time: Some(time), instance: Some(instance), pod: Some(pod), text };
+        for StoredLine { time, instance, pod, text, context } in found.lines {
+            let line = Line { id: None, time: Some(time), instance: Some(instance), pod: Some(pod), text, context };
             sink.send(Item::Line(line)).await?;
         }
         for warning in warnings {
@@ -80,6 +91,7 @@ fn stored_search(query: StoredLogSearch) -> Outcome<Search> {
         since: time("since", query.since)?,
         until: time("until", query.until)?,
         limit: query.limit.unwrap_or(DEFAULT_LIMIT),
+        around: Around::new(query.context, query.before_context, query.after_context),
     };
     search.validate().map_err(usage)?;
     Ok(search)
@@ -129,10 +141,29 @@ async fn find(ctx: &Context, search: &Search) -> Outcome<Found> {
     }
 }
 
+/// The store searches the raw text. This drops the lines that match only by a secret, and their context.
+fn without_masked_matches(lines: Vec<StoredLine>, search: &Search, masker: &Masker) -> Vec<StoredLine> {
+    let words = Vec::from_iter(search.texts.iter().map(|text| text.to_lowercase()));
+    let mut excerpt = Excerpt::new(search.around);
+    let kept = lines.into_iter().flat_map(|StoredLine { time, instance, pod, text, context }| {
+        let is_match = !context && (words.is_empty() || has_words(&text, &words, Some(masker)));
+        excerpt.take(Entry { time, instance, pod, message: text }, is_match)
+    });
+    let stored = |(Entry { time, instance, pod, message: text }, context): (Entry, bool)| StoredLine {
+        time,
+        instance,
+        pod,
+        text,
+        context,
+    };
+    kept.map(stored).collect()
+}
+
 /// The warnings about lines that are missing from a result.
 fn warnings(found: &Found) -> Vec<String> {
-    let older = found.lines.first().filter(|_| found.has_more).map(|first| {
-        let (count, time) = (found.lines.len(), first.time);
+    let matches = || found.lines.iter().filter(|line| !line.context);
+    let older = matches().next().filter(|_| found.has_more).map(|first| {
+        let (count, time) = (matches().count(), first.time);
         format!("only the newest {count} matching lines are shown; for older ones, search again until {time}")
     });
     let dropped = (found.dropped > 0).then(|| {
@@ -182,6 +213,20 @@ mod tests {
         for text in ["", "2", "-2h", "30M", "14:00", "2026-03-02", "2026-03-02T14:00", "yesterday", "99999999y"] {
             assert_eq!(time_before(text, now), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_match_within_a_secret_is_dropped_with_its_context() {
+        let lines = [("a", true), ("key correct-horse", false), ("b", true), ("c", true), ("Corrected", false)];
+        let lines = lines.map(|(text, context)| {
+            let (instance, pod) = ("web.1".into(), "shop-a".into());
+            StoredLine { time: Timestamp::UNIX_EPOCH, instance, pod, text: text.into(), context }
+        });
+        let search =
+            Search { texts: vec!["CORR".into()], around: Around::new(Some(1), None, None), ..Search::default() };
+        let kept = without_masked_matches(lines.into(), &search, &Masker::new(["correct-horse"]));
+        let kept = Vec::from_iter(kept.iter().map(|line| (line.text.as_str(), line.context)));
+        assert_eq!(kept, [("c", true), ("Corrected", false)]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::response::Response;
 use bko_api::need::VIEWER;
 use bko_api::{Call, Endpoint, Lines, Operation};
+use bko_apps_drains::store::wire::Around;
 use bko_base::dns;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,7 +42,7 @@ pub(crate) struct BuildLogQuery {
 
 /// Which lines of instances a window shows.
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct LogSearch {
     /// Only those of a process type, such as `web`, or of one of its pods, such as `web/shop-web-5d8f7-x2k4p`.
     pub of: Option<String>,
@@ -52,6 +53,12 @@ pub(crate) struct LogSearch {
     pub follow: bool,
     /// With `follow`, only those after the line of this `id`.
     pub after: Option<String>,
+    /// Also this many lines of the same instance before and after each match, from 0 to 100.
+    pub context: Option<u32>,
+    /// The same, only before each match. It overrides `context`.
+    pub before_context: Option<u32>,
+    /// The same, only after each match. It overrides `context`.
+    pub after_context: Option<u32>,
 }
 
 /// Which lines of a build a window shows.
@@ -125,16 +132,17 @@ async fn build_log(call: Call, query: BuildLogQuery) -> Outcome<Response> {
 }
 
 async fn search(call: Call, query: LogSearch) -> Outcome<Response> {
-    let LogSearch { of, q, follow, after } = query;
-    let search = Search::new(of.as_deref(), q.as_deref(), follow, after.as_deref())?;
+    let LogSearch { of, q, follow, after, context, before_context, after_context } = query;
+    let around = Around::new(context, before_context, after_context);
+    let search = Search::new(of.as_deref(), q.as_deref(), around, follow, after.as_deref())?;
     let feed = Feed::of(&call, !follow);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
-    let listing = call.state::<Console>()?.listing(&ctx.name);
-    let line = |entry: Entry, id| {
+    let (listing, search) = (call.state::<Console>()?.listing(&ctx.name), search.masked_by(feed.masker()));
+    let line = |(entry, context): (Entry, bool), id| {
         let Entry { time, instance, pod, message: text } = entry;
-        Line { id, time: Some(time), instance: Some(instance), pod: Some(pod), text }
+        Line { id, time: Some(time), instance: Some(instance), pod: Some(pod), text, context }
     };
-    let work = async move { search.run(&ctx, listing, |entry, id| sink.send(Item::Line(line(entry, id)))).await };
+    let work = async move { search.run(&ctx, listing, |found, id| sink.send(Item::Line(line(found, id)))).await };
     feed.answer(work, first_line_timeout(follow)).await
 }
 

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bko_apps_core::api::ReleaseSpec;
 use bko_apps_core::validate;
-use bko_apps_drains::store::wire::MAX_LINES;
+use bko_apps_drains::store::wire::{Around, MAX_CONTEXT_LINES, MAX_LINES};
 use bko_base::printable::printable;
 use bko_engine::cli::report;
 use bko_engine::cli::screen::TerminalArgs;
+use bko_runtime::lock;
 use clap::Args;
-use clap::builder::NonEmptyStringValueParser;
+use clap::builder::{NonEmptyStringValueParser, RangedI64ValueParser};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
@@ -20,7 +22,7 @@ use crate::api::{Backend, Follower};
 use crate::cli::session::Cli;
 use crate::logs::api::stored::{SEARCH_STORED_LOGS, StoredLogSearch, parse_time};
 use crate::logs::colour;
-use crate::logs::ops::logs::{Entry, LogsQuery};
+use crate::logs::ops::logs::{Entry, Excerpt, LogsQuery};
 use crate::ops::{Outcome, usage};
 
 /// With `--follow`, lines newer than this come from the instances, since the store may not have them yet.
@@ -57,8 +59,21 @@ pub(crate) struct LogsArgs {
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["build", "tail"], allow_hyphen_values = true)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     grep: Option<String>,
+    /// Also show N lines of the same instance before and after each match, up to 100
+    #[arg(long, short = 'C', value_name = "N", requires = "grep", value_parser = line_count())]
+    context_lines: Option<u32>,
+    /// Also show N lines of the same instance before each match
+    #[arg(long, short = 'B', value_name = "N", requires = "grep", value_parser = line_count())]
+    before_context: Option<u32>,
+    /// Also show N lines of the same instance after each match
+    #[arg(long, short = 'A', value_name = "N", requires = "grep", value_parser = line_count())]
+    after_context: Option<u32>,
     #[command(flatten)]
     terminal: TerminalArgs,
+}
+
+fn line_count() -> RangedI64ValueParser<u32> {
+    RangedI64ValueParser::new().range(0..=i64::from(MAX_CONTEXT_LINES))
 }
 
 pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
@@ -79,13 +94,18 @@ pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
     }
     let has_colour = std::io::stdout().is_terminal() && args.terminal.colour(&cli.global);
     let is_search = args.since.is_some() || args.until.is_some() || args.grep.is_some();
-    let show = |Entry { time, instance: name, pod, message: line }| {
+    let show = |Entry { time, instance: name, pod, message: line }, is_context: bool| {
         if cli.json {
-            return cli.show(&json!({"instance": name, "pod": pod, "line": line, "time": time.to_string()}), "");
+            let mut json = json!({"instance": name, "pod": pod, "line": line, "time": time.to_string()});
+            if is_context {
+                json["context"] = true.into();
+            }
+            return cli.show(&json, "");
         }
         let line = if has_colour { colour::coloured(&line) } else { colour::plain(&line) };
         let name = if is_search { stable_instance_name(&name, &pod) } else { name };
-        report::print(&format!("{time:.3} {} | {line}", printable(&name)))
+        let mark = if is_context { '-' } else { '|' };
+        report::print(&format!("{time:.3} {} {mark} {line}", printable(&name)))
     };
     if is_search {
         return search(cli, app, &args, show).await;
@@ -100,7 +120,7 @@ pub(crate) async fn run(cli: &Cli, mut args: LogsArgs) -> Outcome {
         total: args.num,
         ..LogsQuery::default()
     };
-    app.logs(&query, show).await
+    app.logs(&query, |entry| show(entry, false)).await
 }
 
 /// The process type that a name with underscores or capitals, such as that of a Compose service, probably means.
@@ -140,20 +160,23 @@ fn stable_instance_name(instance: &str, pod: &str) -> String {
 }
 
 /// Prints the stored lines that match, and with `--follow` the live ones after them.
-async fn search(cli: &Cli, app: &Backend, args: &LogsArgs, show: impl Fn(Entry) -> Outcome) -> Outcome {
+async fn search(cli: &Cli, app: &Backend, args: &LogsArgs, show: impl Fn(Entry, bool) -> Outcome) -> Outcome {
     let mut search = StoredLogSearch {
         of: args.process.clone(),
         text: args.grep.clone(),
         since: args.since.clone(),
         until: args.until.clone(),
         limit: Some(args.num.unwrap_or(MAX_LINES)),
+        context: args.context_lines,
+        before_context: args.before_context,
+        after_context: args.after_context,
         ..StoredLogSearch::default()
     };
     let live_from = args.follow.then(|| end_before_live_lines(&mut search)).transpose()?;
     let is_empty = AtomicBool::new(true);
-    let show_stored = |entry| {
+    let show_stored = |entry, is_context| {
         is_empty.store(false, Ordering::Relaxed);
-        show(entry)
+        show(entry, is_context)
     };
     stored_lines(app, &search, show_stored).await?;
     if live_from.is_none() {
@@ -169,8 +192,11 @@ async fn search(cli: &Cli, app: &Backend, args: &LogsArgs, show: impl Fn(Entry) 
         return Ok(());
     }
     let wanted = args.grep.as_deref().unwrap_or_default().to_lowercase();
+    let excerpt = Mutex::new(Excerpt::new(Around::new(args.context_lines, args.before_context, args.after_context)));
     let show_live = |entry: Entry| {
-        if colour::plain(&entry.message).to_lowercase().contains(&wanted) { show(entry) } else { Ok(()) }
+        let is_match = colour::plain(&entry.message).to_lowercase().contains(&wanted);
+        let lines = lock(&excerpt).take(entry, is_match);
+        lines.into_iter().try_for_each(|(entry, is_context)| show(entry, is_context))
     };
     let query = LogsQuery { process: args.process.clone(), follow: true, since: live_from, ..LogsQuery::default() };
     app.logs(&query, show_live).await
@@ -186,18 +212,18 @@ fn end_before_live_lines(search: &mut StoredLogSearch) -> Outcome<Timestamp> {
     Ok(live_from)
 }
 
-/// The lines of the log store that match a search, oldest first.
-async fn stored_lines(app: &Backend, search: &StoredLogSearch, emit: impl Fn(Entry) -> Outcome) -> Outcome {
+/// The lines of the log store that match a search, oldest first. `emit` also gets whether a line is only context.
+async fn stored_lines(app: &Backend, search: &StoredLogSearch, emit: impl Fn(Entry, bool) -> Outcome) -> Outcome {
     let mut follower = Follower::new(app, false);
     // An answer that was cut off is requested again, and repeats the lines up to `shown`.
     let (mut latest, mut shown) = (None, None);
     while let Some(item) = follower.next(|| app.call(SEARCH_STORED_LOGS, &[]).query(search)).await? {
         match item {
             Item::Began(_) => shown = latest,
-            Item::Line(Line { time: Some(time), instance, pod, text, .. }) if Some(time) > shown => {
+            Item::Line(Line { time: Some(time), instance, pod, text, context, .. }) if Some(time) > shown => {
                 latest = Some(time);
                 let (instance, pod) = (instance.unwrap_or_default(), pod.unwrap_or_default());
-                emit(Entry { time, instance, pod, message: text })?;
+                emit(Entry { time, instance, pod, message: text }, context)?;
             }
             _ => {}
         }

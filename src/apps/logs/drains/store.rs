@@ -9,10 +9,11 @@
 //! | `record`, `budget` | the stored format, and how many bytes an app may store. Pure |
 //! | [`wire`], `query` | a search and its answer, and the search in LogsQL. Pure |
 //! | `report` | tells the notifier when writes fail |
-//! | `search` | the HTTP server for searches |
+//! | `search`, `context` | the HTTP server for searches, and the lines around their matches |
 #![expect(clippy::disallowed_methods, reason = "shell: the password is read from a file")]
 
 mod budget;
+mod context;
 mod feed;
 pub(crate) mod feeds;
 mod query;

@@ -2,6 +2,7 @@
 //!
 //! Each line goes to `emit`, whose future is awaited: a slow reader slows the reading, and its error ends it.
 
+mod excerpt;
 mod history;
 mod listing;
 mod merged;
@@ -18,10 +19,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::api::LogParams;
 
+pub(crate) use self::excerpt::Excerpt;
 pub(crate) use self::listing::Listing;
 pub(crate) use self::merged::of_instances;
 pub(crate) use self::merged::{Entry, LogsQuery};
-pub(crate) use self::search::{Search, terms};
+pub(crate) use self::search::{Search, has_words, terms};
 use crate::ops::context::{Context, Outcome, POLL_INTERVAL, Reason, SILENCE_TIMEOUT, ask, because, instant};
 use crate::processes::ops::instances::{has_ended, state};
 use crate::projects::ops::inspect::no_build;

@@ -2,10 +2,15 @@
   template: logs.html
   reads:
     app: getAppOverview
-    log: {operation: searchLogs, query: [of, q], when: not (query.since or query.until), optional: true, once: true}
+    log:
+      operation: searchLogs
+      query: [of, q, context]
+      when: not (query.since or query.until)
+      optional: true
+      once: true
     stored:
       operation: searchStoredLogs
-      query: [of, q, since, until]
+      query: [of, q, context, since, until]
       when: query.since or query.until
       optional: true
       once: true
@@ -14,7 +19,7 @@
     call:
       operation: searchLogs
       when: not (query.since or query.until)
-      query: {follow: true, after: last, of: query.of, q: query.q}
+      query: {follow: true, after: last, of: query.of, q: query.q, context: query.context}
     template: lines.html
     id: line.line.id
 

@@ -83,6 +83,7 @@ pub(crate) fn hold(App { metadata, status, .. }: &App) -> Seen {
             title: format!("A release of the app {app} is on hold until its rehearsal is accepted"),
             detail: condition::find(&status.conditions, READY).map(|ready| ready.message.clone()).unwrap_or_default(),
             command: format!("bko-install app rehearsals r{} --app {app}", seen.number),
+            review_url: seen.review_url.clone(),
             occurrence: format!("r{}", seen.number),
             ..Fault::default()
         })

@@ -45,6 +45,9 @@ pub struct Message {
     pub detail: String,
     /// What to run next.
     pub command: String,
+    /// The page on which a person accepts or rejects a held release.
+    #[serde(default, rename = "reviewUrl", skip_serializing_if = "Option::is_none")]
+    pub review_url: Option<String>,
     /// When it was noticed.
     pub time: Timestamp,
 }
@@ -68,6 +71,7 @@ impl Message {
             title: printable::line(&fault.title, 400),
             detail: printable::clip(&printable::line(&fault.detail, usize::MAX), LONGEST_DETAIL),
             command: printable::line(&fault.command, 400),
+            review_url: fault.review_url.as_ref().map(|url| printable::line(url, 400)),
             time: whole_seconds(now),
         }
     }
@@ -90,6 +94,7 @@ impl Message {
             state: State::Resolved,
             title: format!("Resolved: {}", self.title),
             detail: format!("{} after {time}", if is_gone { "removed or no longer in use" } else { "recovered" }),
+            review_url: None,
             time: whole_seconds(now),
             ..self.clone()
         }
@@ -130,7 +135,7 @@ impl Message {
 
     fn info(id: String, kind: &str, title: String, detail: String, now: Timestamp) -> Self {
         let (fault, kind, command, time) = (id.clone(), kind.into(), LIST.into(), whole_seconds(now));
-        Self { id, fault, state: State::Info, kind, app: None, title, detail, command, time }
+        Self { id, fault, state: State::Info, kind, app: None, title, detail, command, review_url: None, time }
     }
 
     pub(crate) fn subject(&self, installation: &str) -> String {
@@ -139,7 +144,12 @@ impl Message {
 
     pub(crate) fn text(&self, installation: &str) -> String {
         let Self { detail, time, command, .. } = self;
-        format!("{}\n\n{detail}\n\nTime: {time}\nRun: {command}\n", self.subject(installation))
+        format!("{}\n\n{detail}\n\nTime: {time}\nRun: {command}{}\n", self.subject(installation), self.review())
+    }
+
+    /// The line with the link of a held release, after a line break.
+    fn review(&self) -> String {
+        self.review_url.as_ref().map(|url| format!("\nAccept or reject: {url}")).unwrap_or_default()
     }
 
     pub(crate) fn generic(&self, installation: &str) -> Value {
@@ -157,7 +167,8 @@ impl Message {
             State::Resolved => ":white_check_mark:",
             State::Info => ":information_source:",
         };
-        json!({"text": format!("{sign} {subject}\n```\n{detail}\n```\nAt {}. Run `{command}`", self.time)})
+        let (time, review) = (self.time, plain(&self.review()));
+        json!({"text": format!("{sign} {subject}\n```\n{detail}\n```\nAt {time}. Run `{command}`{review}")})
     }
 }
 
@@ -172,5 +183,14 @@ mod tests {
         let text = ":red_circle: [a.org] It failed\n```\na ''' &lt;b&gt; &amp; \u{fffd}[1m at postgres://…@db/app\n```\n\
                     At 1970-01-01T00:00:00Z. Run `look`";
         assert_eq!(Message::failing("key", &fault, Timestamp::UNIX_EPOCH).slack("a.org"), json!({"text": text}));
+    }
+
+    #[test]
+    fn the_link_of_a_held_release_is_in_every_form_until_the_hold_ends() {
+        let (url, now) = ("https://console.example/ui/apps/shop/rehearsals/2", Timestamp::UNIX_EPOCH);
+        let message = Message::failing("key", &Fault { review_url: Some(url.into()), ..Fault::default() }, now);
+        assert_eq!(message.generic("a.org")["reviewUrl"], url);
+        assert!(message.text("a.org").contains(url) && message.slack("a.org").to_string().contains(url));
+        assert!(!message.resolved(now, false, now).generic("a.org").to_string().contains(url));
     }
 }

@@ -15,6 +15,8 @@ pub(crate) struct Fault {
     pub(crate) title: String,
     pub(crate) detail: String,
     pub(crate) command: String,
+    /// The page on which a person decides about a held release.
+    pub(crate) review_url: Option<String>,
     /// Another one is told anew, although the thing has not been well since.
     pub(crate) occurrence: String,
     /// Whether it may pass by itself, so that it is told only once it has lasted.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bko_api::need::{ADMIN, PLATFORM_ADMIN, SIGNED_IN, VIEWER};
 use bko_api::{Call, Endpoint, Operation, Reason, Right};
-use bko_apps_core::api::{App, Build, ProcessStatus, Release, ReleaseSpec};
+use bko_apps_core::api::{App, AppSpec, Build, ProcessStatus, Release, ReleaseSpec};
 use bko_apps_core::{project, sites};
 
 use crate::api::console::{Console, context, open, signed_in};
@@ -257,6 +257,15 @@ pub(crate) fn release_filter(call: &Call) -> impl Fn(Release) -> Release + Send 
 
 pub(crate) fn may_see_values(call: &Call) -> bool {
     call.caller.may(Right::Change, Some(call.parameter("project")))
+}
+
+/// For a deployer, as [`hide_values`]. The query of an archive's address may be a signature.
+pub(crate) fn hide_build_values(spec: &mut AppSpec) {
+    let builds = spec.processes.values_mut().filter_map(|process| process.build.as_mut());
+    builds.flat_map(|build| &mut build.settings.env).chain(&mut spec.build.env).for_each(|one| one.value.clear());
+    if let Some(blob) = spec.source.as_mut().and_then(|source| source.blob.as_mut()) {
+        blob.url = None;
+    }
 }
 
 /// For a viewer, since people put tokens even into variables and files that are not secret.

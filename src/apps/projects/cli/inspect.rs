@@ -22,7 +22,7 @@ use super::health::{Health, warn_if_stale};
 use crate::api::Backend;
 use crate::cli::session::{Cli, age, cell};
 use crate::deploy::ops::cause::Cause;
-use crate::deploy::ops::follow::progress::activity;
+use crate::deploy::ops::follow::progress::{activity, capitalised};
 use crate::ops::{Outcome, ready};
 use crate::processes::cli::exits;
 use crate::projects::api::kept::LIST_KEPT_PROJECTS;
@@ -135,7 +135,13 @@ fn state(status: &AppStatus) -> String {
 /// What runs, for programs and for people.
 pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     let (status, live) = (&info.status, info.live.as_ref());
-    let ((reason, message), phase) = (ready(&status.conditions), status.phase.unwrap_or_default());
+    // The status still describes the request before, and a script that polls must not take that for the result.
+    let is_unseen = info.request.as_ref().is_some_and(|request| !request.has_started);
+    let ((reason, message), phase) = if is_unseen {
+        (("Requested", "waiting for the last change to start"), AppPhase::Pending)
+    } else {
+        (ready(&status.conditions), status.phase.unwrap_or_default())
+    };
     let image = live.map(|live| live.spec.app_image().reference.clone());
     let digest = image.as_ref().and_then(|image| image.split_once('@')).map(|(_, digest)| digest);
     let revision = live.and_then(|live| live.spec.revision.clone());
@@ -171,8 +177,8 @@ pub(crate) fn summary(app: &Backend, info: &Info) -> (Value, String) {
     let has_instances = status.processes.values().any(|one| one.schedule.is_none());
     let text = fields([
         ("App", Some(app.name().into())),
-        ("Phase", Some(state(status))),
-        ("Now", activity(status)),
+        ("Phase", Some(if is_unseen { format!("{phase:?}") } else { state(status) })),
+        ("Now", if is_unseen { Some(capitalised(message)) } else { activity(status) }),
         ("Release", Some(version(status.live_release))),
         ("Revision", revision),
         ("Branch", status.connection.as_ref().filter(|it| it.message.is_some()).and_then(newest_commit)),
@@ -216,6 +222,12 @@ pub(crate) async fn info(cli: &Cli) -> Outcome {
         live.spec = History::of(&info.status, &releases).running(live);
     }
     let (mut json, mut text) = summary(app, &info);
+    json["request"] = json!(info.request);
+    if info.request.as_ref().is_some_and(|request| request.under_way) {
+        text += &format!("\nRequest    under way; follow it with `bko-install app wait -a {}`", app.name());
+        // It is that of the request before.
+        info.cause = None;
+    }
     if warn_if_stale(app).await {
         json["stale"] = true.into();
     }

@@ -10,11 +10,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::deploy::ops::cause::Cause;
+use crate::deploy::ops::follow::awaited::{LatestRequest, newer_rehearsal};
 use crate::ops::context::{Context, Failure, Outcome, Reason, ask, because, not_installed, unless};
 use crate::ops::event::Event;
 
 /// What an app runs.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Info {
     /// As the controller wrote it.
     pub status: AppStatus,
@@ -24,6 +26,23 @@ pub struct Info {
     pub cause: Option<Cause>,
     /// Whether its hosts show the maintenance page.
     pub maintenance: bool,
+    /// The last change that was requested. Absent in the report of a request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request: Option<LatestRequest>,
+    /// The id of the last request for a rehearsal, if it is newer than that change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal_request: Option<String>,
+}
+
+impl Info {
+    pub(crate) fn without_requests(
+        status: AppStatus,
+        live: Option<Release>,
+        cause: Option<Cause>,
+        maintenance: bool,
+    ) -> Self {
+        Self { status, live, cause, maintenance, request: None, rehearsal_request: None }
+    }
 }
 
 /// Why a process with `autoscale` does not follow its load.
@@ -68,9 +87,10 @@ pub async fn apps(client: Client) -> Outcome<Vec<App>> {
 
 /// What an App runs now.
 pub(crate) async fn describe(ctx: &Context, app: App) -> Outcome<Info> {
-    let status = app.status.unwrap_or_default();
+    let status = app.status.clone().unwrap_or_default();
     let (live, cause) = (ctx.release(status.live_release).await?, Cause::of_app(ctx, &status).await);
-    Ok(Info { status, live, cause, maintenance: app.spec.maintenance })
+    let (request, rehearsal_request) = (LatestRequest::of(&app, &status), newer_rehearsal(&app));
+    Ok(Info { status, live, cause, maintenance: app.spec.maintenance, request, rehearsal_request })
 }
 
 /// The newest first.

@@ -82,6 +82,10 @@ fn advice(reason: &str) -> Option<&'static str> {
             "remove that key from shpyrd.yaml, or ask an admin of the project to set it: `access` under Access, and \
              `exposure` with `bko-install app exposure`"
         }
+        "SettingsForbidden" => {
+            "keep those settings as the app has them, or ask a person with the role that the message names to deploy \
+             this once"
+        }
         "SwitchRefused" => {
             "in shpyrd.yaml, name the add-ons and volumes that the app uses now, or switch to the others with \
              `bko-install app deploy --switch-to NAME` or `git push -o switch-to=NAME`"

@@ -9,8 +9,7 @@ use bko_api_client::is_temporary;
 use bko_apps_core::api::{DryRunAnswer, REHEARSING, Rehearsal};
 use bko_apps_data_core::rehearsal_report;
 use bko_base::json;
-use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::report::complain;
+use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::screen::line::Mark;
 use bko_runtime::os::Stops;
 use clap::Args;
@@ -21,7 +20,9 @@ use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::deploy::cli::deploy::{self, Purpose, SourceArgs};
 use crate::deploy::cli::follow::Live;
+use crate::deploy::cli::wait;
 use crate::deploy::ops::cause::Cause;
+use crate::deploy::ops::follow::awaited::Awaited;
 use crate::deploy::ops::follow::progress::{capitalised, stage_of};
 use crate::logs::colour;
 use crate::ops::{Event, Outcome, POLL_INTERVAL, StageKind, failed, instant};
@@ -54,7 +55,7 @@ struct Verdict {
     cause: Option<Cause>,
 }
 
-/// The JSON output that identifies the request. With `--no-wait`, nothing else is printed.
+/// The JSON output that identifies the request. `--no-wait` adds only the handle.
 #[derive(Serialize)]
 struct Receipt<'a> {
     app: &'a str,
@@ -86,19 +87,26 @@ struct FailureOutput {
 /// Sends the request, and follows it to its verdict. Ctrl-C stops the output, and the rehearsal continues.
 pub(crate) async fn run(cli: &Cli, args: RehearseArgs) -> Outcome {
     let (app, deploy) = deploy::prepare(cli, &args.source, Some(true), Purpose::Rehearsal).await?;
-    let (request, name) = (app.rehearse(&deploy).await?, app.name());
-    let advice = format!("`bko-install app rehearsals -a {name}` lists the rehearsal once its image is built");
-    let receipt = Receipt { app: name, request: &request };
+    let request = app.rehearse(&deploy).await?;
     if args.no_wait {
-        return cli.show(&json::to_value(&receipt), &format!("Requested. {advice}."));
+        let receipt = json::to_value(&Receipt { app: app.name(), request: &request });
+        return wait::requested(cli, &app, &Awaited::Rehearsal(request), receipt);
     }
+    follow(cli, &app, &request).await
+}
+
+/// Shows the progress of a request, and then its verdict.
+pub(crate) async fn follow(cli: &Cli, app: &Backend, request: &str) -> Outcome {
+    let name = app.name();
+    let advice = format!("`bko-install app rehearsals -a {name}` lists the rehearsal once its image is built");
+    let receipt = Receipt { app: name, request };
     let (mut stops, live) = (Stops::listen()?, Live::start(cli));
     let emit: Box<dyn Fn(Event) + Send + Sync> = match &live {
         Some(live) => Box::new(live.events()),
         None => Box::new(cli.events()),
     };
     let following = Box::pin(async {
-        let mut follower = Follower { app: &app, request: &request, emit: &*emit, last_step: None };
+        let mut follower = Follower { app, request, emit: &*emit, last_step: None };
         tokio::select! {
             verdict = follower.follow() => verdict,
             _ = stops.next() => {
@@ -126,19 +134,20 @@ fn mark(outcome: &Outcome<Verdict>) -> Mark {
 
 /// Prints the report, and fails unless the rehearsal has passed.
 fn show(cli: &Cli, receipt: Receipt<'_>, Verdict { build, rehearsal, cause }: Verdict) -> Outcome {
-    let output_of = |Cause { reason, message, tail: log_tail, hint }| FailureOutput { reason, message, log_tail, hint };
+    let output_of =
+        |Cause { reason, message, tail: log_tail, hint, .. }| FailureOutput { reason, message, log_tail, hint };
     let failure = cause.clone().map(output_of);
     let details = rehearsal.as_ref().map(rehearsal_json);
     let json = json::to_value(&Output { receipt, ok: cause.is_none(), build, rehearsal: details, failure });
     let report = rehearsal.as_ref().map(rehearsal_report::text);
     let Some(cause) = cause else { return cli.show(&json, &report.unwrap_or_default()) };
-    if cli.json || report.is_some() {
+    if let Some(report) = report.filter(|_| !cli.json) {
         // A reader that has gone must not turn the failure into a success.
-        drop(cli.show(&json, &report.unwrap_or_default()));
+        drop(cli.show(&json, &report));
     }
-    complain(&format!("error: {cause}"));
-    complain("Nothing was released.");
-    Err(Failure { hint: cause.hint, ..Failure::silent(Code::Failed) })
+    cli.explain(&cause);
+    cli.warn("Nothing was released.");
+    Err(exit::with_result(json, cause.hint))
 }
 
 /// Polls one request, and emits its progress as events.
@@ -263,7 +272,7 @@ fn is_building(answer: &DryRunAnswer) -> bool {
 
 /// The verdict for a request that failed before its rehearsal. A failed Build has more details than the App's status.
 async fn refusal(app: &Backend, DryRunAnswer { build, reason, message, hint, .. }: DryRunAnswer) -> Verdict {
-    let mut cause = Cause { reason, message, tail: None, hint };
+    let mut cause = Cause { reason, message, hint, ..Cause::default() };
     if let Some(number) = build
         && let Ok(found) = app.call(GET_BUILD, &[&number.to_string()]).send().await
         && let Some(failure) = found.status.and_then(|status| status.failure)

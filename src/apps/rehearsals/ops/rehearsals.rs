@@ -36,7 +36,8 @@ pub(crate) fn cause(rehearsal: &Rehearsal) -> Option<Cause> {
     let has_objected = matches!(rehearsal.phase(), RehearsalPhase::Held | RehearsalPhase::Failed);
     let status = rehearsal.status.clone().filter(|_| has_objected)?;
     let (reason, message) = ready(&status.conditions);
-    Some(Cause { reason: reason.into(), message: message.into(), tail: status.log_tail, hint: status.hint })
+    let (reason, message) = (reason.into(), message.into());
+    Some(Cause { reason, message, tail: status.log_tail, hint: status.hint, ..Cause::default() })
 }
 
 /// Lets the release go on that waits for this very rehearsal.

@@ -47,7 +47,11 @@ pub(crate) async fn submit(ctx: &Context, deploy: Deploy, note: Option<String>) 
             set_annotation(&mut deployed, key, value);
         }
         deploy.apply(&mut deployed, config.as_ref())?;
+        if ctx.is_limited() {
+            crate::deploy::ops::limits::mark_deploy(&mut deployed);
+        }
         rehearsal_request::RehearsalRequest::new(request.clone(), deployed).write(app);
+        crate::deploy::ops::follow::awaited::note_rehearsal(app, &request);
         if app.annotations().get(annotation::DRY_RUN).is_some_and(|written| written.len() > LARGEST) {
             let failure = usage(format!(
                 "the app's settings are larger than {} KiB, which is too large for `app rehearse`",

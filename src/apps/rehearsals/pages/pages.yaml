@@ -9,3 +9,10 @@
   action:
     call: {operation: acceptRehearsal}
     then: url('/apps', path.project, 'releases', report.release)
+
+- path: /apps/{project}/rehearsals/{rehearsal}/reject
+  template: rehearsal-reject.html
+  reads: {report: getRehearsalReport}
+  action:
+    call: {operation: cancel, query: {wait: true, release: report.release}}
+    then: url('/apps', path.project, 'releases', report.release)

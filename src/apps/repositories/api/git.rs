@@ -8,7 +8,7 @@ use std::io;
 use axum::body::Body;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
-use bko_api::need::DEVELOPER;
+use bko_api::need::DEPLOYER;
 use bko_api::{Call, Download, Endpoint, Operation, Problem, Right, Upload};
 use bko_apps_core::api::WAITING_FOR_ACCEPTANCE;
 use bko_base::error::Failure;
@@ -31,10 +31,10 @@ const RESULT: &str = "application/x-git-receive-pack-result";
 /// Bytes of a refused push that are read. Git reads the answer only once it has sent all.
 const LONGEST_REST: u64 = 4 * LARGEST_SOURCE;
 
-const SHOW_BRANCH: Operation<(), (), Download> = Operation::get("/git/{project}/info/refs", "showBranch", DEVELOPER)
+const SHOW_BRANCH: Operation<(), (), Download> = Operation::get("/git/{project}/info/refs", "showBranch", DEPLOYER)
     .summary("Reports the live commit to Git before a push.");
 const GIT_PUSH: Operation<(), Upload, Download> =
-    Operation::post("/git/{project}/git-receive-pack", "gitPush", DEVELOPER)
+    Operation::post("/git/{project}/git-receive-pack", "gitPush", DEPLOYER)
         .summary("Deploys the commit that Git pushes, and shows the progress.")
         .audited_as("Push with Git");
 

@@ -53,7 +53,7 @@ pub(crate) async fn run(cli: &Cli, args: OpenArgs) -> Outcome {
 }
 
 /// The URL comes from the cluster, and a program of this machine gets it.
-fn is_routed(url: &str) -> bool {
+pub(crate) fn is_routed(url: &str) -> bool {
     let rest = url.strip_prefix("https://").or(url.strip_prefix("http://"));
     let host = rest.and_then(|rest| rest.split([':', '/']).next());
     host.is_some_and(|host| !host.ends_with(".svc") && !host.ends_with(".svc.cluster.local"))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bko_apps_core::api::{App, annotation, label};
-use bko_apps_core::{project, validate};
+use bko_apps_core::{limited, project, validate};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -49,11 +49,16 @@ pub async fn write(
     check(changes)?;
     let app = ctx.app().await?;
     let hidden = Hidden::among(changes.keys(), &hidden::bindings(ctx, &app).await?);
+    // It would have no effect now, and would take the add-on's place in a release without it.
+    if let Some(one) = hidden.iter().find(|one| ctx.is_limited() && changes[&one.name].is_some()) {
+        return Err(limited::forbidden(&format!("set {}, which an add-on provides", one.name)).into());
+    }
     // The controller may make the release before the App is written.
     let marks = [
         (annotation::ACTOR, ctx.acting_as_caller().await.actor),
         (annotation::RELEASE_NOTE, note),
         (annotation::SUBJECT, subject(changes)),
+        (annotation::LIMITED, ctx.is_limited().then(|| "true".into())),
     ];
     let version = store(ctx, &app, &project::config_secret(&ctx.name), changes, if_match, &marks).await?;
     let set = hidden.iter().filter(|one| changes[&one.name].is_some());

@@ -13,7 +13,9 @@ pub enum Role {
     User,
     /// May also inspect the project.
     Viewer,
-    /// May also change it.
+    /// May also deploy it and set its config vars, but not reach its data or weaken a protection. For agents and CI.
+    Deployer,
+    /// May also change the rest of it, and open its shells and databases.
     Developer,
     /// May also grant its roles, and destroy it.
     Admin,
@@ -33,7 +35,9 @@ pub enum Right {
     Open,
     /// To read a project's state and logs.
     View,
-    /// To deploy and configure it.
+    /// To deploy it, within the limits of the role `deployer`.
+    Deploy,
+    /// To deploy and configure it without those limits, and to reach its data.
     Change,
     /// To grant its roles, and to destroy it.
     Manage,
@@ -47,10 +51,11 @@ pub enum Right {
 
 impl Role {
     /// All roles, the least first.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Reader,
         Self::User,
         Self::Viewer,
+        Self::Deployer,
         Self::Developer,
         Self::Admin,
         Self::PlatformViewer,
@@ -60,15 +65,16 @@ impl Role {
 
     /// The table.
     pub const fn rights(self) -> &'static [Right] {
-        use Right::{Change, Manage, ManageOwners, ManagePlatform, Open, View, ViewPlatform};
+        use Right::{Change, Deploy, Manage, ManageOwners, ManagePlatform, Open, View, ViewPlatform};
         match self {
             Self::Reader | Self::User => &[Open],
             Self::Viewer => &[Open, View],
-            Self::Developer => &[Open, View, Change],
-            Self::Admin => &[Open, View, Change, Manage],
+            Self::Deployer => &[Open, View, Deploy],
+            Self::Developer => &[Open, View, Deploy, Change],
+            Self::Admin => &[Open, View, Deploy, Change, Manage],
             Self::PlatformViewer => &[Open, View, ViewPlatform],
-            Self::PlatformAdmin => &[Open, View, Change, Manage, ViewPlatform, ManagePlatform],
-            Self::Owner => &[Open, View, Change, Manage, ViewPlatform, ManagePlatform, ManageOwners],
+            Self::PlatformAdmin => &[Open, View, Deploy, Change, Manage, ViewPlatform, ManagePlatform],
+            Self::Owner => &[Open, View, Deploy, Change, Manage, ViewPlatform, ManagePlatform, ManageOwners],
         }
     }
 
@@ -83,6 +89,7 @@ impl Role {
             Self::Reader => "reader",
             Self::User => "user",
             Self::Viewer => "viewer",
+            Self::Deployer => "deployer",
             Self::Developer => "developer",
             Self::Admin => "admin",
             Self::PlatformViewer => "platform-viewer",
@@ -204,6 +211,11 @@ impl Caller {
     pub fn may(&self, right: Right, project: Option<&str>) -> bool {
         let gives = |grant: &Grant| grant.gives(right, project);
         self.grants.iter().any(gives) && self.ceiling.as_ref().is_none_or(gives)
+    }
+
+    /// Whether it may deploy a project, but only within the limits of the role `deployer`.
+    pub fn is_limited(&self, project: &str) -> bool {
+        self.may(Right::Deploy, Some(project)) && !self.may(Right::Change, Some(project))
     }
 
     /// As releases and the audit trail name it.

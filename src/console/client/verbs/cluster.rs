@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use bko_engine::cli::platform::Run;
-use bko_engine::cli::{Global, block_on, exit, report};
+use bko_engine::cli::{Global, block_on, exit};
 use clap::Subcommand;
 
 use super::{admin_token, dashboard, owner_link, two_factor};
@@ -23,13 +23,11 @@ pub enum Verb {
 
 impl Run for Verb {
     fn run(self, global: &Global) -> ExitCode {
-        let (output, result) = match &self {
-            Self::Dashboard(args) => (args.output.output, block_on(dashboard::run(args, global))),
-            Self::OwnerLink(args) => (args.output.output, block_on(owner_link::run(&args.output, global))),
-            Self::ResetTwoFactor(args) => (args.output.output, block_on(two_factor::reset_by_kubeconfig(args, global))),
-            Self::Token(args) => (args.output.output, block_on(admin_token::run(args, global))),
-        };
-        report::failed(output, &result);
-        exit::finish(result)
+        exit::finish(match &self {
+            Self::Dashboard(args) => block_on(dashboard::run(args, global)),
+            Self::OwnerLink(args) => block_on(owner_link::run(&args.output, global)),
+            Self::ResetTwoFactor(args) => block_on(two_factor::reset_by_kubeconfig(args, global)),
+            Self::Token(args) => block_on(admin_token::run(args, global)),
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! A port of this machine that leads to the console through the API server. IO: a listener, and its tunnels.
 
+use bko_base::error::not_ready;
 use bko_engine::cli::{Global, report};
 use bko_runtime::port_forward::{self, Tunnel};
 use k8s_openapi::api::core::v1::Pod;
@@ -55,7 +56,8 @@ impl Forward {
 async fn tunnel(pods: &Api<Pod>) -> Outcome<Tunnel> {
     let all = ask("list the console's pods", pods.list(&ListParams::default().labels(PODS))).await?;
     let name = all.items.into_iter().find(is_serving).and_then(|pod| pod.metadata.name);
-    let name = name.ok_or_else(|| failed("no pod of the console is ready").hint("see `bko-install cluster status`"))?;
+    let name =
+        name.ok_or_else(|| not_ready("no pod of the console is ready").hint("see `bko-install cluster status`"))?;
     ask(&format!("forward a port to pod {NAMESPACE}/{name}"), Tunnel::open(pods, &name, PORT)).await
 }
 

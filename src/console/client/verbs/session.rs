@@ -5,6 +5,7 @@ use std::fmt::Display;
 use bko_api::Operation;
 use bko_api_core::page::{LONGEST_PAGE, Page, PageQuery};
 use bko_api_core::rights::Role;
+use bko_base::error::{Reason, because};
 use bko_base::printable::{self, printable};
 use bko_engine::cli::{Global, report};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -54,7 +55,7 @@ impl Invocation<'_> {
 
 pub(super) fn console() -> Outcome<Client> {
     let hint = "sign in with `bko-install login URL`, or set SHPYRD_URL and SHPYRD_TOKEN";
-    find()?.ok_or_else(|| failed("you are not signed in").hint(hint))
+    find()?.ok_or_else(|| because(Reason::Unauthenticated, "you are not signed in").hint(hint))
 }
 
 /// All pages of a list.

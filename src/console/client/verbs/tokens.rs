@@ -41,7 +41,7 @@ pub enum TokenVerb {
 pub(super) async fn run(cli: &Invocation<'_>, verb: TokenVerb) -> Outcome {
     match verb {
         TokenVerb::Create { role: None, .. } if cli.project.is_some() => {
-            Err(usage("a token for one project needs a role").hint("pass --role developer, for example"))
+            Err(usage("a token for one project needs a role").hint("pass --role deployer, for example"))
         }
         TokenVerb::Create { name, days, role } => {
             let ceiling = role.map(|role| Grant { role, project: cli.project.clone() });

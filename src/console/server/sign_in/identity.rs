@@ -85,6 +85,7 @@ mod tests {
         };
         assert_eq!(of(None), ["developer", "platform-viewer"]);
         assert_eq!(of(Some(Role::Admin)), ["viewer", "developer"]);
+        assert_eq!(of(Some(Role::Deployer)), ["viewer", "deployer"]);
         assert_eq!(of(Some(Role::Reader)), ["reader"]);
     }
 

@@ -15,6 +15,20 @@ const SET_HASHES: &str = "
   UPDATE audit SET previous = entry.previous, hash = entry.hash
   FROM json_populate_recordset(NULL::audit, $1::json) entry WHERE audit.sequence = entry.sequence";
 
+const LOWER_DEPLOYERS: &str = "
+  WITH granted AS (UPDATE grants SET role = 'viewer' WHERE role = 'deployer' RETURNING id),
+    limited AS (UPDATE tokens SET ceiling = jsonb_set(ceiling::jsonb, '{role}', to_jsonb('viewer'::text))::json
+      WHERE ceiling->>'role' = 'deployer' RETURNING id)
+  SELECT to_json((SELECT count(*) FROM granted) + (SELECT count(*) FROM limited))";
+
+/// Turns every deployer into a viewer, the highest earlier role that has no further right. Returns the loss.
+pub(super) async fn lower_deployers(client: &Client) -> Outcome<Option<String>> {
+    let count: u64 = ask(client, LOWER_DEPLOYERS).await?;
+    Ok((count > 0).then(|| {
+        format!("the earlier release has no role deployer, so its grants and tokens ({count}) now have the role viewer")
+    }))
+}
+
 /// Stores the keys of authenticator apps in plain text. A key that `console_key` does not open stays as it is.
 pub(super) async fn decrypt_totp_keys(client: &Client, console_key: &[u8]) -> Outcome<()> {
     let encrypted = format!(

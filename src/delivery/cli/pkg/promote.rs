@@ -135,7 +135,6 @@ fn run(args: &StepArgs, origin: promote::Origin<'_>, global: &Global) -> Result<
         let (registry, clusters) = (args.registry.client()?, Kubeconfig::new(MANAGER, global));
         until_stopped(&mut stops, promote::promote(&request, &git, &registry, &clusters, &notifier(global))).await
     });
-    report::failed(args.output.output, &result);
     let done = result?;
     print(&done, args, global)?;
     what_follows(&done, args).iter().for_each(|text| report::message(global, text));

@@ -6,15 +6,16 @@
 //! `cluster check`, and `--print-rbac`.
 
 mod needs;
+mod place;
+mod roles;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::{Check, Finding};
-pub use needs::{
-    ExtraOperations, Known, Plurals, adoption, identities, install, is_role, plurals, pod_namespaces, rotation,
-    takeover, uninstall,
-};
+pub use needs::{ExtraOperations, Known, adoption, identities, install, pod_namespaces, rotation, takeover, uninstall};
+pub use place::{Plurals, plurals};
+pub use roles::is_role;
 
 /// The namespace for dry runs of objects whose own namespace does not exist yet.
 pub const STAND_IN: &str = "default";

@@ -260,16 +260,22 @@ impl Journal {
         }
     }
 
+    /// A `cluster init` that fails before its first change has not tried the release. Its plan has just passed, so the
+    /// cause is most likely a registry or the cluster.
+    fn has_release_failed(&self, ending: &Ending) -> bool {
+        self.is_release_at_fault && !(self.step == Step::Apply && *ending == Ending::Unchanged)
+    }
+
     /// Whether it has failed through no fault of the release, and no interruption explains that.
-    fn is_blocked(&self) -> bool {
-        self.cause.is_some() && !self.is_release_at_fault && self.resumes == 0
+    fn is_blocked(&self, ending: &Ending) -> bool {
+        self.cause.is_some() && !self.has_release_failed(ending) && self.resumes == 0
     }
 
     /// The one event that reports this ending.
     pub fn event(&self, ending: &Ending, now: Timestamp) -> Event {
         let Self { from, to, .. } = self;
         let retry = format!("`bko-install cluster upgrade {to}` tries this release again");
-        let (kind, what) = match (self.is_release_at_fault, self.is_blocked()) {
+        let (kind, what) = match (self.has_release_failed(ending), self.is_blocked(ending)) {
             (false, false) => (Kind::Interrupted, "was interrupted"),
             (false, true) if *ending == Ending::Unchanged => (Kind::Blocked, "was not started"),
             _ => (Kind::Failed, "failed"),
@@ -314,12 +320,12 @@ impl State {
         self.running = None;
         // A release may break an app for longer than the check waits, so it is given the benefit of the doubt once.
         let has_failed_before = self.events.iter().any(|it| it.kind == Kind::Failed && it.version == journal.to);
-        let fails_again = has_failed_before && journal.is_blocked() && *ending == Ending::RolledBack;
+        let fails_again = has_failed_before && journal.is_blocked(ending) && *ending == Ending::RolledBack;
         if *ending == Ending::Upgraded {
             self.failed.retain(|failed| *failed != journal.to);
-        } else if journal.is_release_at_fault || fails_again || *ending == Ending::RollbackFailed {
+        } else if journal.has_release_failed(ending) || fails_again || *ending == Ending::RollbackFailed {
             self.mark_failed(&journal.to);
-        } else if journal.is_blocked() {
+        } else if journal.is_blocked(ending) {
             self.postpone(&journal.to, now);
         }
         self.record(journal.event(ending, now));

@@ -8,6 +8,10 @@ use super::Global;
 use super::exit::{Code, Failure};
 use crate::cluster::client::{self, ConnectError, ConnectOptions};
 
+/// How the HTTP library says that a proxy has refused the login. It does not export these errors as types.
+const PROXY_REJECTIONS: [&str; 3] =
+    ["proxy authorization required", "credentials not accepted", "does not support user/pass authentication"];
+
 /// Connects to the API server that the flags and the environment name.
 ///
 /// # Errors
@@ -47,7 +51,10 @@ fn failure(error: ConnectError) -> Failure {
     let hint = error.hint();
     let code = match error {
         ConnectError::UnknownContext { .. } => Code::Usage,
-        ConnectError::Deadline { .. } => Code::NotReady,
+        ConnectError::Proxy { ref why, .. } if PROXY_REJECTIONS.iter().any(|words| why.contains(words)) => Code::Failed,
+        ConnectError::Deadline { .. } | ConnectError::Unreachable { .. } | ConnectError::Proxy { .. } => Code::NotReady,
+        ConnectError::Unauthorized { .. } => Code::Unauthenticated,
+        ConnectError::Forbidden { .. } => Code::Forbidden,
         _ => Code::Failed,
     };
     Failure::new(code, error).hint(hint)

@@ -1,5 +1,7 @@
 //! The flags that ask for JSON. Pure.
 
+use std::ffi::OsString;
+
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum, value_parser};
 
 const OUTPUT: &str = "output";
@@ -28,6 +30,22 @@ impl OutputArgs {
     pub fn inherited(arg: Arg) -> Arg {
         if [OUTPUT, JSON].contains(&arg.get_id().as_str()) { arg.global(true) } else { arg }
     }
+}
+
+/// Whether a parsed command line asks for JSON, at any of its levels.
+pub(crate) fn asks_for_json(matches: &ArgMatches) -> bool {
+    std::iter::successors(Some(matches), |level| level.subcommand().map(|(_, below)| below)).any(|level| {
+        matches!(level.try_get_one::<bool>(JSON), Ok(Some(&true)))
+            || matches!(level.try_get_one::<Output>(OUTPUT), Ok(Some(&Output::Json)))
+    })
+}
+
+/// The same for a command line that cannot be parsed. The words after `--` are another program's.
+pub(crate) fn mentions_json(words: &[OsString]) -> bool {
+    let own = words.iter().map(|word| word.to_str().unwrap_or_default()).take_while(|word| *word != "--");
+    let own = Vec::from_iter(own);
+    own.iter().any(|word| matches!(*word, "--json" | "--output=json" | "-o=json" | "-ojson"))
+        || own.windows(2).any(|pair| matches!(pair, ["--output" | "-o", "json"]))
 }
 
 impl Args for OutputArgs {

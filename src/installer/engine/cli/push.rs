@@ -78,5 +78,10 @@ pub fn destination(text: &str) -> Result<Reference, String> {
 
 /// A push that failed, with its hint.
 pub fn failure(error: PushError) -> Failure {
-    Failure { code: Code::Failed, hint: error.hint(), error: Some(error.into()) }
+    let is_temporary = matches!(&error, PushError::Registry { source, .. } if source.is_temporary());
+    Failure {
+        code: if is_temporary { Code::NotReady } else { Code::Failed },
+        hint: error.hint(),
+        error: Some(error.into()),
+    }
 }

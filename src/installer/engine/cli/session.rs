@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_base::error::{Reason, because};
 use bko_core::plan::Loss;
 use tokio_util::sync::CancellationToken;
 
@@ -187,7 +188,7 @@ fn lock(error: LockError) -> Failure {
                 "wait until the other installer has finished; lease \"{NAME}\" in the operator namespace shows who \
                  holds the lock"
             );
-            Failure::new(Code::Refused, error).hint(hint)
+            because(Reason::TooMany, error).hint(hint)
         }
         LockError::Deadline { .. } => {
             let hint = "allow more time with --timeout: a lock that is not renewed is taken over when it expires";
@@ -233,7 +234,11 @@ fn request(error: RequestError) -> Failure {
 fn code(error: &RequestError) -> Code {
     match error {
         RequestError::Interrupted => Code::Interrupted,
-        RequestError::Deadline { .. } | RequestError::Webhook { .. } => Code::NotReady,
+        RequestError::Unreachable { .. } | RequestError::Deadline { .. } | RequestError::Webhook { .. } => {
+            Code::NotReady
+        }
+        RequestError::Unauthorized { .. } => Code::Unauthenticated,
+        RequestError::Forbidden { .. } => Code::Forbidden,
         RequestError::Tracked { .. } | RequestError::Inherited { .. } | RequestError::Immutable { .. } => Code::Refused,
         RequestError::Lossy { .. } => Code::Refused,
         // A predecessor owns these fields, as with an inherited object: only consent is missing.

@@ -2,7 +2,6 @@
 
 use bko_base::object::{Object, Runlevel};
 use futures::future::LocalBoxFuture;
-use jiff::Timestamp;
 
 use super::Cluster;
 
@@ -16,14 +15,8 @@ pub type UndoHook = for<'a> fn(&'a Cluster, &'a Undo<'a>) -> LocalBoxFuture<'a, 
 /// The revision that the installation goes back to, and how far it has come.
 #[derive(Clone, Copy, Debug)]
 pub struct Undo<'a> {
-    /// The revision's number.
-    pub revision: u32,
     /// The version that rendered the revision's objects.
     pub version: &'a str,
-    /// When the revision's run began, by the installer's clock.
-    pub started: Timestamp,
-    /// When the first later run began, if there is one.
-    pub superseded: Option<Timestamp>,
     /// All objects of the revision, without Secret data.
     pub objects: &'a [Object],
     /// The level that has just been applied.

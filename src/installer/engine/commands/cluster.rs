@@ -26,7 +26,7 @@ mod view;
 
 use std::time::Duration;
 
-use bko_base::error::not_ready;
+use bko_base::error::{Reason, because};
 use clap::{Args, Subcommand};
 
 use crate::cli::bundle::{BundleArgs, Recorded};
@@ -161,7 +161,6 @@ async fn told<T>(
     if let Some(live) = live {
         live.end(result.is_ok()).await;
     }
-    report::failed(output, &result);
     result
 }
 
@@ -187,7 +186,7 @@ pub fn run(command: ClusterCommand, global: &Global) -> Result<(), Failure> {
         ClusterCommand::Init(args) => block_on(init::run(*args, global)),
         ClusterCommand::Plan(args) => block_on(plan::run(*args, global)),
         ClusterCommand::Check(args) => block_on(check::run(*args, global)),
-        ClusterCommand::Prepare(args) => block_on(prepare::run(args, global)),
+        ClusterCommand::Prepare(args) => block_on(prepare::run(&args, global)),
         ClusterCommand::Status(args) => block_on(status::run(args, global)),
         ClusterCommand::History(args) => block_on(history::run(args, global)),
         ClusterCommand::SupportBundle(args) => block_on(support_bundle::run(args, global)),
@@ -209,7 +208,7 @@ pub(super) fn recorded(args: &BundleArgs, global: &Global) -> Result<Recorded, F
         bundle::Source::new(&cluster, global, args)?.current().await
     })?;
     let Some(record) = found else {
-        return Err(not_ready("nothing is installed in this cluster").hint("omit --installed"));
+        return Err(because(Reason::NotFound, "nothing is installed in this cluster").hint("omit --installed"));
     };
     args.recorded(global, &record)
 }

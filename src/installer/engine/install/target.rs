@@ -9,7 +9,6 @@ use bko_core::certificate::issue::materialise;
 use bko_core::certificate::secret_object;
 use bko_core::manifest::Declarations;
 use bko_core::plan::{Record, Revision};
-use jiff::Timestamp;
 use serde_json::Value;
 
 use super::error::InstallError;
@@ -24,7 +23,6 @@ pub(super) struct Target {
     pub(super) version: String,
     /// Without Secret data.
     pub(super) objects: Vec<Object>,
-    superseded: Option<Timestamp>,
 }
 
 impl Target {
@@ -42,8 +40,7 @@ impl Target {
             return Err(InstallError::RevisionTooOld { revision: revision.revision, version });
         }
         let objects = record::objects(cluster, namespace, &revision).await.map_err(InstallError::Record)?;
-        let superseded = record.after(revision.revision).next().map(|next| next.run.started);
-        Ok((Self { revision, version, objects, superseded }, record))
+        Ok((Self { revision, version, objects }, record))
     }
 
     /// The certificates and random values that the revision declares.
@@ -75,14 +72,7 @@ impl Target {
 
     /// Lets every family undo its state, now that `level` is applied. Returns the first error.
     pub(super) async fn undo(&self, cluster: &Cluster, level: Runlevel) -> Result<(), InstallError> {
-        let undo = Undo {
-            revision: self.revision.revision,
-            version: &self.version,
-            started: self.revision.run.started,
-            superseded: self.superseded,
-            objects: &self.objects,
-            level,
-        };
+        let undo = Undo { version: &self.version, objects: &self.objects, level };
         let mut result = Ok(());
         for hook in cluster.undo_hooks() {
             let undone = cluster.within_limits("undo the state of a family", hook(cluster, &undo)).await;

@@ -40,6 +40,14 @@ pub(crate) struct Error {
     pub(crate) problem: Problem,
 }
 
+impl Error {
+    /// The same for a server that is away or busy, so that waiting may help.
+    pub(super) fn temporary(mut self) -> Self {
+        self.problem.reason = Reason::Unavailable;
+        self
+    }
+}
+
 pub(super) fn cannot_write(path: &Path, error: &io::Error) -> Error {
     ErrorKind::Local
         .error(format!("cannot write to {path:?}: {error}"), "check the free disk space and the permissions")

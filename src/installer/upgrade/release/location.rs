@@ -98,19 +98,29 @@ impl Location {
             }
         };
         let result = tokio::time::timeout(timeout, copy).await;
-        result.map_err(|_| self.unreachable(&format!("it took more than {} seconds", timeout.as_secs())))?
+        result.map_err(|_| self.unreachable(&format!("it took more than {} seconds", timeout.as_secs())).temporary())?
     }
 
     async fn download(&self, url: &Url, out: &mut Limited<'_>) -> Result<bool, Error> {
         // The error's own URL may be that of a redirect, with a token in its query.
-        let failed =
-            |error: reqwest::Error| self.unreachable(&format!("{:#}", anyhow::Error::new(error.without_url())));
+        let failed = |error: reqwest::Error| {
+            let is_lasting = error.is_redirect() || bko_runtime::http_client::of_tls(&error).is_some();
+            let failure = self.unreachable(&format!("{:#}", anyhow::Error::new(error.without_url())));
+            if is_lasting { failure } else { failure.temporary() }
+        };
         let client = client(url).map_err(|error| self.unreachable(&format!("{error:#}")))?;
         let mut response = client.get(url.clone()).send().await.map_err(failed)?;
         match response.status() {
             StatusCode::OK => {}
             StatusCode::NOT_FOUND => return Ok(false),
-            status => return Err(self.unreachable(&format!("the server answered {status}"))),
+            status => {
+                let failure = self.unreachable(&format!("the server answered {status}"));
+                return Err(if matches!(status.as_u16(), 408 | 429 | 502..=504) {
+                    failure.temporary()
+                } else {
+                    failure
+                });
+            }
         }
         while out.left > 0
             && let Some(chunk) = response.chunk().await.map_err(failed)?

@@ -60,9 +60,10 @@ impl Reason {
             Self::Invalid | Self::TooLarge => Code::Usage,
             Self::Refused | Self::Outdated => Code::Refused,
             Self::Timeout | Self::TooMany | Self::Unavailable | Self::DatabaseUnavailable => Code::NotReady,
-            Self::Unauthenticated | Self::Forbidden | Self::NotFound | Self::MethodNotAllowed | Self::Failed => {
-                Code::Failed
-            }
+            Self::Forbidden => Code::Forbidden,
+            Self::NotFound => Code::NotFound,
+            Self::Unauthenticated => Code::Unauthenticated,
+            Self::MethodNotAllowed | Self::Failed => Code::Failed,
         }
     }
 }
@@ -77,10 +78,16 @@ pub enum Code {
     Usage = 2,
     /// `plan`: there are changes.
     ChangesPending = 3,
-    /// Not ready, or timed out.
+    /// Not ready, unreachable, busy or timed out. Only after this code can the same command succeed by waiting.
     NotReady = 4,
-    /// A safety brake refused.
+    /// The present state or a safety brake does not allow it.
     Refused = 5,
+    /// The caller lacks a right.
+    Forbidden = 6,
+    /// What the command names does not exist.
+    NotFound = 7,
+    /// The caller has no valid credential.
+    Unauthenticated = 8,
     /// Interrupted by a signal.
     Interrupted = 130,
 }
@@ -92,6 +99,9 @@ impl Code {
             Self::Usage => Reason::Invalid,
             Self::Refused | Self::ChangesPending => Reason::Refused,
             Self::NotReady | Self::Interrupted => Reason::Unavailable,
+            Self::Forbidden => Reason::Forbidden,
+            Self::NotFound => Reason::NotFound,
+            Self::Unauthenticated => Reason::Unauthenticated,
             Self::Failed => Reason::Failed,
         }
     }

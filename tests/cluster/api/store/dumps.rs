@@ -71,7 +71,7 @@ async fn a_dump_is_loaded_whole_or_not_at_all(_: Arc<Cluster>) -> Result<()> {
     let ((source, _), mut dump) = (filled("store_dumped").await?, Vec::new());
     source.sql("create table of_others as select 1 as one; grant select on of_others to store_dumped").await?;
     let summary = whole(&source.url())?.dump(&mut dump).await?;
-    assert_eq!((summary.version, summary.people, summary.audit_entries), (5, 1, 2));
+    assert_eq!((summary.version, summary.people, summary.audit_entries), (6, 1, 2));
 
     let (target, store) = Database::migrated("store_loaded").await?;
     add(&store, "bob@example.org", None).await?;
@@ -131,7 +131,7 @@ async fn a_migration_is_preceded_by_a_dump_to_go_back_to(_: Arc<Cluster>) -> Res
 
     later.connect().await?;
     assert_eq!(database.sql("select name from people").await?, "lost");
-    assert_eq!(database.sql("select count(*) from _bko_dumps where version = 5").await?, "3");
+    assert_eq!(database.sql("select count(*) from _bko_dumps where version = 6").await?, "3");
     let refusal = store.connect().await.unwrap_err();
     ensure!(refusal.hint.is_some_and(|hint| hint.contains("cluster database revert")), "{}", refusal.error);
 
@@ -140,9 +140,9 @@ async fn a_migration_is_preceded_by_a_dump_to_go_back_to(_: Arc<Cluster>) -> Res
     let mut dump = Vec::new();
     earlier.dump(&mut dump).await?;
     ensure!(String::from_utf8_lossy(&dump).contains(r#""sequences":{"notes_id_seq":1}"#));
-    ensure!(earlier.load(&dump[..], true).await.unwrap_err().error.contains("the dump has version 6"));
+    ensure!(earlier.load(&dump[..], true).await.unwrap_err().error.contains("the dump has version 7"));
 
-    ensure!(matches!(earlier.revert().await?, Loaded::Replaced { summary, .. } if summary.version == 5));
+    ensure!(matches!(earlier.revert().await?, Loaded::Replaced { summary, .. } if summary.version == 6));
     store.connect().await?;
     assert_eq!(rows(&database).await?, before);
     assert_eq!(database.sql("select sum(length(description)), to_regclass('notes') from teams").await?, "2500000|");

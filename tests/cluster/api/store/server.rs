@@ -44,7 +44,7 @@ async fn two_stores_migrate_an_empty_database_once(_: Arc<Cluster>) -> Result<()
     let (one, other) = (database.store(), database.store());
     tokio::try_join!(running(&one, works(&one)), running(&other, works(&other)))?;
     assert_eq!(one.workspace().await?, other.workspace().await?);
-    assert_eq!(database.sql("select count(*) from _bko_migrations").await?, "5");
+    assert_eq!(database.sql("select count(*) from _bko_migrations").await?, "6");
     assert_eq!(database.sql("select count(*) from pg_tables where schemaname = 'public'").await?, "0");
     let epoch = database.sql("select epoch from _bko_lock").await?;
     database.connected().await?;

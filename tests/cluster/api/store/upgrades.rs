@@ -31,7 +31,7 @@ async fn a_migration_is_rehearsed_and_undone_without_losing_later_changes(_: Arc
     rehearsals_change_nothing(&database).await?;
 
     let earlier = whole(&database.url())?;
-    assert_eq!(earlier.downgrade(5, KEY.as_bytes()).await?, None);
+    assert_eq!(earlier.downgrade(6, KEY.as_bytes()).await?, None);
     let later = database.store().with_migration("faulty", FAULTY);
     later.connect().await?;
     add(&later, "eve@example.org", None).await?;
@@ -41,9 +41,9 @@ async fn a_migration_is_rehearsed_and_undone_without_losing_later_changes(_: Arc
     let by_token = AuditEvent { token_id: "1".into(), token_name: "ci".into(), ..AuditEvent::default() };
     later.append_audit(&[AuditEvent::default(), by_token, AuditEvent::default()]).await?;
 
-    let downgraded = earlier.downgrade(5, KEY.as_bytes()).await?.context("nothing was undone")?;
-    assert_eq!((downgraded.from, downgraded.losses.len()), (6, 0), "{downgraded:?}");
-    assert_eq!(earlier.downgrade(5, KEY.as_bytes()).await?, None);
+    let downgraded = earlier.downgrade(6, KEY.as_bytes()).await?.context("nothing was undone")?;
+    assert_eq!((downgraded.from, downgraded.losses.len()), (7, 0), "{downgraded:?}");
+    assert_eq!(earlier.downgrade(6, KEY.as_bytes()).await?, None);
     store.connect().await?;
     // Only Ada's row was last written by the migration.
     let people = "select string_agg(concat_ws(':', left(email, 3), name, disabled), ' ' order by email) from people";
@@ -58,11 +58,26 @@ async fn a_migration_is_rehearsed_and_undone_without_losing_later_changes(_: Arc
     store.sweep().await?;
     assert_eq!(database.sql("select count(*), (select count(*) from sessions) from people").await?, "3|0");
 
+    // A version without deployers.
+    let grant =
+        "insert into grants (person, project, role) select id, 'shop', 'deployer' from people where name = 'Bob'";
+    database
+        .sql(&format!(r#"{grant}; update tokens set ceiling = '{{"role": "deployer", "project": "shop"}}'"#))
+        .await?;
+    let downgraded = earlier.downgrade(5, KEY.as_bytes()).await?.context("nothing was undone")?;
+    ensure!(
+        matches!(&downgraded.losses[..], [loss] if loss.contains("(2) now have the role viewer")),
+        "{downgraded:?}"
+    );
+    let roles = "select role, ceiling->>'role', ceiling->>'project' from grants, tokens where project = 'shop'";
+    assert_eq!(database.sql(roles).await?, "viewer|viewer|shop");
+
     // The version of 0.3.0, of which no dump is kept.
     let downgraded = earlier.downgrade(2, KEY.as_bytes()).await?.context("nothing was undone")?;
     ensure!(matches!(&downgraded.losses[..], [loss] if loss.contains("from number 2 on")), "{downgraded:?}");
     assert_eq!(database.sql("select totp_key from people where email like 'ada%'").await?, TOTP_KEY);
-    assert_eq!(earlier.rehearse().await?.migrations, ["0003_lifetimes", "0004_origins", "0005_receipts"]);
+    let pending = earlier.rehearse().await?.migrations;
+    assert_eq!(pending, ["0003_lifetimes", "0004_origins", "0005_receipts", "0006_deployer"]);
     store.connect().await?;
     let trail = store.check_audit().await?;
     assert_eq!((trail.entries, trail.broken_at), (3, None));
@@ -79,14 +94,14 @@ async fn rehearsals_change_nothing(database: &Database) -> Result<()> {
     let rehearse =
         async |sql: &'static str| anyhow::Ok(whole(&database.url())?.with_migration("next", sql).rehearse().await?);
     ensure!(whole(&database.url())?.rehearse().await?.migrations.is_empty());
-    assert_eq!(rehearse(FAULTY).await?.migrations, ["0006_next"]);
+    assert_eq!(rehearse(FAULTY).await?.migrations, ["0007_next"]);
     for (sql, why) in [
         ("ALTER TABLE people ADD COLUMN team text NOT NULL", "SQLSTATE 23502"),
         ("ALTER TABLE people ADD COLUMN n int; UPDATE people SET n = email::int", "SQLSTATE 22P02"),
         ("DELETE FROM tokens", "deletes rows of the table tokens"),
     ] {
         let error = rehearse(sql).await.err().context("it has passed")?.to_string();
-        ensure!(error.contains("migration 6 (next)") && error.contains(why) && !error.contains('@'), "{error}");
+        ensure!(error.contains("migration 7 (next)") && error.contains(why) && !error.contains('@'), "{error}");
     }
     drop(console);
     assert_eq!(database.sql(state).await?, before);

@@ -52,6 +52,7 @@ pub(super) async fn stored_logs_are_searched_as_text_within_one_app(cluster: Arc
         finds(&shop, &flags, &[]).await?;
     }
     finds(&shop, &["--since", "1h", "--process", "worker"], &[]).await?;
+    context_is_of_the_same_instance(&shop, &web).await?;
     a_token_opens_only_its_project(&cluster, &shop, &noisy).await?;
     a_budget_outlasts_the_forwarder(&noisy, &flood, &forwarder).await?;
     an_outage_holds_up_nothing_else(&shop, &web, &store).await?;
@@ -68,6 +69,21 @@ pub(super) async fn stored_logs_are_searched_as_text_within_one_app(cluster: Arc
     finds(&shop, &["--since", "1h"], &["of the new app"]).await?;
     forwarder.kill()?;
     store.kill()
+}
+
+async fn context_is_of_the_same_instance(shop: &Project, web: &ScriptedPod) -> Result<()> {
+    let other = shop.pod("web-other", "web").await?;
+    web.print(["far", "before"]);
+    other.print(["of another instance"]);
+    // These have one time, so only their counter orders them.
+    web.print(["panic 1", "between", "panic 2", "after", "later"]);
+    finds(shop, &["--grep", "another instance"], &["of another instance"]).await?;
+    finds(shop, &["--grep", "panic", "-C", "1"], &["before", "panic 1", "between", "panic 2", "after"]).await?;
+    finds(shop, &["--grep", "panic 2", "-C", "2", "-B", "0"], &["panic 2", "after", "later"]).await?;
+    let (lines, _) = json_lines(shop, &["--grep", "panic", "-B", "2"]).await?;
+    let marks = Vec::from_iter(lines.iter().map(|line| line["context"] == true));
+    ensure!(marks == [true, true, false, true, false], "{lines:?}");
+    other.delete().await
 }
 
 async fn a_token_opens_only_its_project(cluster: &Cluster, shop: &Project, other: &Project) -> Result<()> {
@@ -183,13 +199,18 @@ async fn account(platform: &Platform) -> Result<String> {
 
 /// Runs `app logs --json`, and returns the texts of its lines and its standard error.
 async fn logs(project: &Project, flags: &[&str]) -> Result<(Vec<String>, String)> {
+    let (lines, stderr) = json_lines(project, flags).await?;
+    let text = |line: &Value| anyhow::Ok(line["line"].as_str().context("no text")?.to_owned());
+    Ok((lines.iter().map(text).collect::<Result<_>>()?, stderr))
+}
+
+async fn json_lines(project: &Project, flags: &[&str]) -> Result<(Vec<Value>, String)> {
     let mut command = Command::new(executable()?);
     command.args(["app", "logs", "--json", "--app", project.name]).args(flags).env("KUBECONFIG", KUBECONFIG);
     let output = tokio::process::Command::from(command).output().await?;
     let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
     ensure!(output.status.success(), "{stdout}{stderr}");
-    let text = |line: &str| anyhow::Ok(line.parse::<Value>()?["line"].as_str().context("no text")?.to_owned());
-    Ok((stdout.lines().map(text).collect::<Result<_>>()?, stderr))
+    Ok((stdout.lines().map(str::parse::<Value>).collect::<Result<_, _>>()?, stderr))
 }
 
 async fn finds(project: &Project, flags: &[&str], want: &[&str]) -> Result<()> {

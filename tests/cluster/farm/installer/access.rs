@@ -98,8 +98,8 @@ pub(crate) async fn who_may_only_read_the_secrets_names_the_rest(cluster: Arc<Cl
     assert!(run.err.is_empty(), "{}", run.err);
     farm.told(&["credentials", "--namespace", builds, "--client-secret", "other"], &kubeconfig)
         .await?
-        .expect(1)
+        .expect(6)
         .says("not allowed to read Secret");
-    farm.told(&["token", "rotate"], &kubeconfig).await?.expect(1).says("not allowed to write Secret");
+    farm.told(&["token", "rotate"], &kubeconfig).await?.expect(6).says("not allowed to write Secret");
     Ok(())
 }

@@ -253,7 +253,7 @@ pub(crate) async fn a_lease_of_another_clock_is_judged_by_ours(cluster: Arc<Clus
             anyhow::Ok(())
         };
         tokio::select! {
-            run = farm.init(&[]) => run?.expect(5).says("another installer is running: crashed"),
+            run = farm.init(&[]) => run?.expect(4).says("another installer is running: crashed"),
             result = renew => { result?; anyhow::bail!("the run does not end") }
         }
     }

@@ -237,7 +237,7 @@ pub(crate) async fn an_export_applied_in_order_gives_what_init_gives(cluster: Ar
     // What the step may not do it names.
     let role = farm.kubectl(&["-n", &farm.names.builds, "delete", "role", "buildkit-operator-bootstrap"]).await?;
     role.expect(0);
-    farm.bootstrap().await?.expect(1).says("may not get secrets in namespace");
+    farm.bootstrap().await?.expect(6).says("may not get secrets in namespace");
     Ok(())
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(
     farm.kubectl(&set).await?.expect(0);
     let status = farm.found("status", &[]).await?.out;
     ensure!(status.contains("installed from an export") && status.contains("drift: 1 object"), "{status}");
-    farm.found("history", &[]).await?.expect(4).says("an export is installed");
+    farm.found("history", &[]).await?.expect(7).says("an export is installed");
     farm.found("upgrade", &["--yes"]).await?.expect(5).says("run `bko-install export` with the new executable");
 
     // As an export of the release 6ca6f3f is.

@@ -96,7 +96,7 @@ pub(crate) async fn an_installer_at_work_is_named_to_the_other(cluster: Arc<Clus
     farm.play.switch_off();
     let mut first = farm.spawn("init", &["--lock-duration=30s"])?;
     wait_for_pod(&farm, SERVER).await?;
-    let second = farm.init(&[]).await?.expect(5);
+    let second = farm.init(&[]).await?.expect(4);
     second.says("another installer is running: ");
     second.says(&format!(", process {}, ", first.id().context("no process")?));
     farm.play.switch_on();

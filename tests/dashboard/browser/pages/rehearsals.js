@@ -47,11 +47,13 @@ export default (tour) => ({
     await visit(APP, "is held by its rehearsal r1", "See rehearsal r1");
     await visit(`${APP}/releases`, "Rehearsals", "Held");
     await visit(`${APP}/rehearsals/1`, `${TABLE} was locked too long`, "starts on the migrated data", "Not checked");
-    await visit(`${APP}/releases/3`, "Rehearsal r1 of v3 is held.", "4.2s", "rewritten", "Accept");
+    await visit(`${APP}/releases/3`, "Rehearsal r1 of v3 is held.", "4.2s", "rewritten", "Accept", "Reject");
     assert.deepEqual(await olga.texts("#rehearsal tbody bdi"), [TABLE]);
+    await visit(`${APP}/rehearsals/1/reject`, "v3 is cancelled", "Reject v3");
     await send(`${APP}/rehearsals/1/accept`, "Accept and release v3");
     await olga.sees("Live", "#head .state");
     await olga.sees(`by ${email("olga")}`, "#rehearsal");
     await visit(`${APP}/rehearsals/1/accept`, "There is nothing to accept");
+    await visit(`${APP}/rehearsals/1/reject`, "There is nothing to reject");
   },
 });

@@ -9,7 +9,7 @@ use bko_testkit::k3s;
 use bko_testkit::apps::location;
 use bko_testkit::apps::world::{World, all};
 
-/// With `BKO_HOLD`, a story waits after a failure until a person has created this file.
+/// A story that is held waits until a person has created this file.
 const CONTINUE: &str = "/run/bko/continue";
 
 /// What a person would look at when a small server has no room.
@@ -40,10 +40,7 @@ impl<'a> Phases<'a> {
             return outcome;
         }
         self.failures.borrow_mut().push(outcome);
-        eprintln!("the story is held, and goes on with the next phase once {CONTINUE} exists in its sandbox");
-        while std::fs::remove_file(CONTINUE).is_err() {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
+        hold().await;
         Ok(())
     }
 
@@ -67,5 +64,13 @@ impl<'a> Phases<'a> {
             eprintln!("{}\n{room}\nOOM kills: {:?}", location::state(self.world).await, k3s::oom_kills().await);
         }
         outcome
+    }
+}
+
+/// Waits for a person, while the story's servers keep running.
+pub(crate) async fn hold() {
+    eprintln!("the story is held, and goes on with the next phase once {CONTINUE} exists in its sandbox");
+    while std::fs::remove_file(CONTINUE).is_err() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -40,9 +40,10 @@ pub(super) async fn sign_in_breaks(scene: &Scene<'_>) -> Result<()> {
 }
 
 /// The edge is ready and serves the console, but lacks a middleware that the route of each app names.
+pub(super) const BROKEN_ROUTES: Edit = Edit::Text { old: "'retry': {'retry':", new: "'again': {'retry':" };
+
 pub(super) async fn routes_break(scene: &Scene<'_>) -> Result<()> {
-    let edit = Edit::Text { old: "'retry': {'retry':", new: "'again': {'retry':" };
-    let version = scene.releases.publish(scene.world, &[edit]).await?;
+    let version = scene.releases.publish(scene.world, &[BROKEN_ROUTES]).await?;
     fails(scene, &version, &["rolled back", "app witness answered 200"]).await
 }
 

@@ -18,11 +18,11 @@ use super::patch::Edit;
 use super::releases::{DOWNLOADS, INSTALLED};
 use super::timer::{self, Run, SKIP_VERIFY};
 use crate::apps::server::owner;
-use crate::apps::unattended::within;
+use crate::apps::unattended::{within, witness};
 use bko_testkit::apps::world::{World, all};
 
 const KILLS: usize = 10;
-/// The timer's `OnBootSec`.
+/// The timer's `OnBootSec`. The next run begins sooner if the app answers by then.
 const BOOT_DELAY: Duration = Duration::from_secs(60);
 
 /// With it, each rollback must also return the console's database.
@@ -120,7 +120,8 @@ impl Killer {
             }
             self.kills += 1;
             world.stage(&format!("reboot {}", self.kills), k3s::restart(&world.node)).await?;
-            sleep(BOOT_DELAY).await;
+            let answers = within(2, "the witness answers", async || witness::rows(world).await);
+            drop(timeout(BOOT_DELAY, Box::pin(answers)).await);
         }
         world.stage("the next run", timer::run(world, SKIP_VERIFY)).await
     }

@@ -92,6 +92,8 @@ pub(super) async fn with_traffic(world: &World, work: impl Future<Output = Resul
         Err(error) => (Outcome::default(), Err(error)),
     };
     all([worked, answers, has_rows])?;
+    let untrusted = outcome.failures.iter().find(|failure| failure.contains("invalid peer certificate"));
+    ensure!(untrusted.is_none(), "the edge has shown a wrong certificate: {untrusted:?}");
 
     let times = Vec::from_iter([start].into_iter().chain(outcome.acknowledged).chain([end]));
     let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The publisher of releases. It serves one at a time, since the sandbox keeps their files in memory.
+//! The publisher of releases. A new one replaces the others, since the sandbox keeps them in memory.
 
 use std::net::Ipv4Addr;
 use std::path::{PathBuf, absolute};
@@ -58,6 +58,11 @@ impl Releases {
         format!("http://{}/{PUBLISHED}", self.server.address())
     }
 
+    /// The folder at that address.
+    pub(super) fn folder(&self) -> PathBuf {
+        self.path(PUBLISHED)
+    }
+
     pub(super) fn public_key(&self) -> &str {
         &self.public_key
     }
@@ -65,14 +70,20 @@ impl Releases {
     /// Publishes the executable under test with these edits as the next version, and returns that version.
     pub(super) async fn publish(&self, world: &World, edits: &[Edit]) -> Result<String> {
         let version = next_version(world).await?;
+        self.withdraw(world).await?;
+        self.add(world, &version, edits).await?;
+        Ok(version)
+    }
+
+    /// Publishes the executable under test with these edits beside the other releases.
+    pub(super) async fn add(&self, world: &World, version: &str, edits: &[Edit]) -> Result<()> {
         let make = async {
             let mut bytes = std::fs::read(self.path(ORIGINAL))?;
-            patch::apply(&mut bytes, &version, edits)?;
+            patch::apply(&mut bytes, version, edits)?;
             std::fs::write(self.path(UNPACKED), bytes)?;
-            self.pack(world, &version, PINNED_KEY, OLD_ENOUGH).await
+            self.pack(world, version, PINNED_KEY, OLD_ENOUGH).await
         };
-        world.stage(&format!("release {version} is published"), make).await?;
-        Ok(version)
+        world.stage(&format!("release {version} is published"), make).await
     }
 
     /// Publishes a shell script as a release's executable, which is quicker where the release must not get far.
@@ -85,18 +96,18 @@ impl Releases {
         key: &str,
         published: &str,
     ) -> Result<()> {
+        self.withdraw(world).await?;
         std::fs::write(self.path(UNPACKED), format!("#!/bin/sh\n{script}\n"))?;
         self.pack(world, version, key, published).await
     }
 
     pub(super) async fn withdraw(&self, world: &World) -> Result<()> {
-        world.sh("", &format!("rm -rf {:?}", self.path(PUBLISHED))).await.map(drop)
+        world.sh("", &format!("rm -rf {:?}", self.folder())).await.map(drop)
     }
 
     async fn pack(&self, world: &World, version: &str, key: &str, published: &str) -> Result<()> {
-        self.withdraw(world).await?;
         let (pack, file) = (absolute("tests/tools/release-folder.sh")?, self.path(UNPACKED));
-        let folder = self.path(PUBLISHED);
+        let folder = self.folder();
         let script = format!(
             "export BKO_RELEASE_KEY={key} BKO_RELEASE_VERSION={version} BKO_RELEASE_UPGRADES_FROM={VERSION}
             chmod 755 {file:?}
@@ -111,12 +122,15 @@ impl Releases {
     }
 }
 
-/// The version after all that the installation has heard of. It has as many characters as the real one, so the patch
-/// after 9 is the next minor version.
+/// The version after all that the installation has heard of.
 pub(super) async fn next_version(world: &World) -> Result<String> {
     let (state, real) = (observe::state(world).await?, VERSION.parse::<Version>()?);
     let known = state.events.iter().filter_map(|event| event.version.parse::<Version>().ok());
-    let Version { major, minor, patch, .. } = known.max().unwrap_or(real);
+    version_after(&known.max().unwrap_or(real))
+}
+
+/// It has as many characters as the real version, so the patch after 9 is the next minor version.
+pub(super) fn version_after(Version { major, minor, patch, .. }: &Version) -> Result<String> {
     let candidates = [format!("{major}.{minor}.{}", patch + 1), format!("{major}.{}.0", minor + 1)];
     let next = candidates.into_iter().find(|version| version.len() == VERSION.len());
     next.with_context(|| format!("no version after {major}.{minor}.{patch} is as long as {VERSION}"))

@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::releases::INSTALLED;
 use bko_testkit::apps::world::{HOME, World, text};
 
 /// `cluster verify` runs twice in an upgrade, and takes longer than all the rest.
@@ -61,11 +62,20 @@ pub(super) async fn run(world: &World, flags: &str) -> Result<Run> {
     run_until(world, flags, std::future::pending()).await
 }
 
+/// Runs the command of an owner instead of the timer's.
+pub(super) async fn run_by_hand(world: &World, flags: &str) -> Result<Run> {
+    run_line(world, &format!("{INSTALLED} cluster upgrade --yes --json {flags}"), std::future::pending()).await
+}
+
 /// Ends the run and its children by SIGKILL when `moment` comes, unless it has ended by then.
 pub(super) async fn run_until(world: &World, flags: &str, moment: impl Future<Output = Result<()>>) -> Result<Run> {
+    run_line(world, &format!("{} --json {flags}", command()?), moment).await
+}
+
+async fn run_line(world: &World, line: &str, moment: impl Future<Output = Result<()>>) -> Result<Run> {
     let log = format!("{ROOT}/logs/upgrade-{:02}.log", RUNS.fetch_add(1, Ordering::Relaxed) + 1);
     // A server trusts the authority of its own certificates, which here is Pebble.
-    let script = format!("export SSL_CERT_FILE={HOME}/roots.pem; cd /; exec {} --json {flags} >{log} 2>&1", command()?);
+    let script = format!("export SSL_CERT_FILE={HOME}/roots.pem; cd /; exec {line} >{log} 2>&1");
     let mut child = world.shell("", &script)?.process_group(0).spawn()?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)).context("it has no process ID")?;
     let reached = tokio::select! {

@@ -45,13 +45,13 @@ fn a_copy_is_the_same_package_with_both_forms_of_signature() {
 #[tokio::test]
 async fn each_refusal_has_its_own_words() {
     let (from, (proxy, to)) = (seeded("words").await, proxied(Kind::Referrers, "words-copy"));
-    for (status, words) in
-        [(401, "docker login"), (403, "does not have permission"), (404, "check the name"), (429, "later")]
+    for (status, code, words) in
+        [(401, 1, "docker login"), (403, 1, "does not have permission"), (404, 1, "check the name"), (429, 4, "later")]
     {
         proxy.set(move |_| Fault::Answer(status, vec![("retry-after", "3600".into())], String::new()));
-        copy(&mut bko(), &from, &to.to_string(), &[]).fails(1, &[&format!("answered {status}"), to.path(), words]);
+        copy(&mut bko(), &from, &to.to_string(), &[]).fails(code, &[&format!("answered {status}"), to.path(), words]);
     }
-    copy(&mut bko(), &from, "127.0.0.1:1/a", &[]).fails(1, &["cannot reach the registry \"127.0.0.1:1\"", "refused"]);
+    copy(&mut bko(), &from, "127.0.0.1:1/a", &[]).fails(4, &["cannot reach the registry \"127.0.0.1:1\"", "refused"]);
     let private = repository(Kind::Distribution2, "words").to_string();
     copy(&mut bko(), &from, &private, &[]).fails(1, &["unknown authority", "--registry-ca"]);
     copy(&mut bko(), &from, &format!("me:{PASSWORD}@r.example/a"), &[]).fails(2, &["r.example/a"]);

@@ -11,6 +11,7 @@ use crate::preview::data::{self, CONSENTS};
 fn parent(uid: &str) -> App {
     let mut parent = shop(json!({"bindings": [{"kind": "Postgres", "name": "db"}]}));
     parent.metadata.uid = Some(uid.into());
+    parent.spec.review.get_or_insert_default().data_from = Some("staging".into());
     parent
 }
 
@@ -40,6 +41,19 @@ fn a_consent_holds_for_one_database_and_the_previews_of_one_app_but_for_no_fork(
     assert!(itself.unwrap_err().starts_with("only a preview"));
     let counts = [parent("1"), parent("later"), shop(json!({}))].map(|it| data::given_to(&it, &staging(GIVEN)).len());
     assert_eq!(counts, [1, 0, 0]);
+}
+
+#[test]
+fn a_preview_that_was_created_without_a_source_never_gets_a_copy() {
+    let namespace = |parent: &App, from_fork: bool| -> ObjectMeta {
+        bko_base::json::from_value(&objects(parent, from_fork, &[])[0]["metadata"]).unwrap()
+    };
+    let (with_source, mut without) = (parent("1"), parent("1"));
+    without.spec.review.get_or_insert_default().data_from = None;
+    let all = [namespace(&with_source, false), namespace(&with_source, true), namespace(&without, false)];
+    assert_eq!(all.each_ref().map(data::is_ruled_out), [false, true, true]);
+    let refusal = data::consent(&all[2], ("staging", "main"), &staging(GIVEN)).unwrap_err();
+    assert!(refusal.contains("created without data"), "{refusal}");
 }
 
 #[test]

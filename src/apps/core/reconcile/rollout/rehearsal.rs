@@ -8,9 +8,10 @@ use crate::api::{
     Acceptance, AppPhase, REHEARSAL_FAILED, REHEARSING, ReadySubject, Rehearsal, RehearsalPhase, Release,
     ReleaseRehearsal, RolloutFailure, WAITING_FOR_ACCEPTANCE, annotation,
 };
+use crate::limited;
 use crate::reconcile::cancel::CANCELLED;
 use crate::reconcile::context::{Pass, State, Step, Stop};
-use crate::reconcile::{Write, rehearsals, status};
+use crate::reconcile::{Write, rehearsals, safeguards, status};
 
 const SKIP: &str = "`bko-install app deploy --rehearse=false`";
 
@@ -21,10 +22,10 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Step<Option<Sta
         seen.release == number && (seen.phase == RehearsalPhase::Passed || seen.accepted_by.is_some())
     };
     let has_begun = pass.status.started_release == Some(number);
-    if !rehearsals::is_needed(release) || has_begun || pass.status.rehearsal.as_ref().is_some_and(clears) {
+    if has_begun || pass.status.rehearsal.as_ref().is_some_and(clears) || !is_due(pass, release) {
         return Ok(None);
     }
-    if !rehearsals::is_of_update(release) && !release.spec.bindings.iter().any(rehearsals::is_database) {
+    if !limited::is_marked(&release.metadata) && !has_data(release) {
         let message = "the release cannot be rehearsed, because no database is attached".into();
         let hint = Some(format!("attach a database, or skip the rehearsal with {SKIP}"));
         let reason = REHEARSAL_FAILED.into();
@@ -35,15 +36,30 @@ pub(super) fn awaited(pass: &mut Pass<'_>, release: &Release) -> Step<Option<Sta
         let new = rehearsals::create(pass, release.spec.clone(), Some(number), None, settings)?;
         return Ok(Some(rehearsing(number, new, "")));
     };
-    let seen = rehearsals::summary(rehearsal, number);
+    let seen = rehearsals::summary(pass, rehearsal, number);
     pass.status.latest_rehearsal = pass.status.latest_rehearsal.max(Some(seen.number));
     pass.status.rehearsal = Some(seen.clone());
     match seen.phase {
         _ if clears(&seen) => Err(Stop::Commit),
         RehearsalPhase::Failed => fail(pass, failure(rehearsal, number)),
-        RehearsalPhase::Held => Ok(Some(hold(pass, rehearsal, number))),
+        RehearsalPhase::Held => Ok(Some(hold(pass, rehearsal, &seen))),
         _ => Ok(Some(rehearsing(number, seen.number, rehearsal.message()))),
     }
+}
+
+fn has_data(release: &Release) -> bool {
+    rehearsals::is_of_update(release) || release.spec.bindings.iter().any(rehearsals::is_database)
+}
+
+/// Whether a release gets a Rehearsal, or has one.
+fn is_due(pass: &Pass<'_>, release: &Release) -> bool {
+    if !limited::is_marked(&release.metadata) {
+        return rehearsals::is_needed(release);
+    }
+    // A deployer cannot skip a rehearsal, so one that has nothing to copy must not fail the release.
+    (rehearsals::is_needed(release) && has_data(release))
+        || pass.status.rehearsal.as_ref().is_some_and(|seen| seen.release == release.spec.number)
+        || !safeguards::objections(pass, release).is_empty()
 }
 
 fn rehearsing(release: u32, rehearsal: u32, step: &str) -> State {
@@ -67,19 +83,26 @@ fn failure(rehearsal: &Rehearsal, release: u32) -> RolloutFailure {
         let why = rehearsal.message();
         (REHEARSAL_FAILED, format!("rehearsal r{own} failed, and production is unchanged: {why}"))
     };
-    let hint =
-        status.hint.unwrap_or_else(|| format!("fix the problem and deploy again, or skip the rehearsal with {SKIP}"));
+    let who = if rehearsal.spec.limited { "ask a developer to " } else { "" };
+    let usual = || format!("fix the problem and deploy again, or {who}skip the rehearsal with {SKIP}");
+    let hint = status.hint.unwrap_or_else(usual);
     let (reason, log_tail, hint) = (reason.into(), status.log_tail, Some(hint));
     RolloutFailure { release, reason, message, log_tail, hint, ..RolloutFailure::default() }
 }
 
+/// What whoever has asked for a held release can do.
+fn ways_on(rehearsal: &Rehearsal, url: Option<&str>) -> String {
+    let accept = format!("`bko-install app rehearsals accept r{}`", rehearsal.spec.number);
+    let first = if rehearsal.spec.limited { "ask a developer of the project to accept" } else { "continue" };
+    let page = url.map(|url| format!("; a person can read the report, and accept or reject the release, at {url}"));
+    format!("{first} the release with {accept}, or end it with `bko-install app cancel`{}", page.unwrap_or_default())
+}
+
 /// Records the acceptance of this very rehearsal, if the App has one. The release goes on once that is stored.
-fn hold(pass: &mut Pass<'_>, rehearsal: &Rehearsal, release: u32) -> State {
-    let own = rehearsal.spec.number;
+fn hold(pass: &mut Pass<'_>, rehearsal: &Rehearsal, seen: &ReleaseRehearsal) -> State {
+    let (own, release) = (seen.number, seen.release);
     let Some(who) = pass.annotation(annotation::ACCEPT).strip_prefix(&rehearsal.acceptance_by("")) else {
-        let hint = format!(
-            "continue the release with `bko-install app rehearsals accept r{own}`, or end it with `bko-install app cancel`"
-        );
+        let hint = ways_on(rehearsal, seen.review_url.as_deref());
         let message = format!("v{release} is held by its rehearsal r{own}: {}", rehearsal.message());
         return State { hint: Some(hint), ..State::new(AppPhase::Pending, WAITING_FOR_ACCEPTANCE, message) };
     };

@@ -32,6 +32,7 @@ mod restore_points;
 mod restored;
 mod rollback_config;
 mod routes;
+mod safeguards;
 mod saved_images;
 mod scaling;
 mod sites;

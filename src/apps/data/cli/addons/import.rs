@@ -28,7 +28,7 @@ pub(crate) struct ImportArgs {
     /// Back up the database, and replace all of its contents. Without this flag, the database must have no tables
     #[arg(long)]
     replace: bool,
-    /// Skip the backups before and after the import
+    /// Skip the backups before and after the import. With --replace, this needs the role admin
     #[arg(long)]
     no_backup: bool,
 }

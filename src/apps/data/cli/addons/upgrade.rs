@@ -1,6 +1,9 @@
 //! `app pg upgrade`. Shell.
 
+use std::time::Duration;
+
 use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_base::json::to_value;
 use clap::Args;
 
 use super::WaitArgs;
@@ -8,6 +11,8 @@ use crate::api::Backend;
 use crate::cli::session::Cli;
 use crate::data::api::addons::UPGRADE_DATABASE;
 use crate::data::ops::addons::upgrade::DatabaseUpgrade;
+use crate::deploy::cli::wait::requested;
+use crate::deploy::ops::follow::awaited::Awaited;
 use crate::ops::{Outcome, refused, usage};
 use crate::processes::cli::terminal;
 
@@ -57,10 +62,15 @@ pub(super) async fn run(cli: &Cli, args: UpgradeArgs) -> Outcome {
         return if wait.no_wait { cli.print(&asked, &text) } else { cli.print(&database, &text) };
     };
     if wait.no_wait {
-        return cli.print(&asked, &format!("Requested. See `bko-install app pg info {name}`."));
+        return requested(cli, app, &Awaited::Upgrade { name, request: request.clone() }, to_value(&asked));
     }
     cli.say("Requested. The work continues if this command is stopped.");
-    let database = app.until_upgraded(&name, request, wait.timeout).await?;
+    follow(cli, app, &name, request, wait.timeout).await
+}
+
+/// Waits for the upgrade of a request, and shows the database.
+pub(crate) async fn follow(cli: &Cli, app: &Backend, name: &str, request: &str, limit: Duration) -> Outcome {
+    let database = app.until_upgraded(name, request, limit).await?;
     super::show(cli, &database)
 }
 

@@ -71,6 +71,30 @@ pub fn check_database(backups: &Backups) -> Result<(), String> {
     disk_gibibytes(backups.disk_space.as_deref()).map(drop)
 }
 
+/// What a change of `spec.backups` does that weakens the backups, such as "switch backups off". An invalid value does
+/// nothing, since [`check`] refuses it.
+pub fn weakening(old: &DataBackups, new: &DataBackups) -> Option<&'static str> {
+    if new.enabled == Some(false) && old.enabled != Some(false) {
+        Some("switch backups off")
+    } else if matches!((retention_hours(old), retention_hours(new)), (Ok(before), Ok(after)) if after < before) {
+        Some("shorten the retention of backups")
+    } else if new.schedule != old.schedule && new.schedule.as_deref().is_some_and(skips_a_week) {
+        Some("schedule backups less often than weekly")
+    } else {
+        None
+    }
+}
+
+/// Whether a valid cron expression has no start in some seven days of a year.
+fn skips_a_week(cron: &str) -> bool {
+    let is_skipped = |from: Timestamp| {
+        let start = cron::next(cron, &TimeZone::UTC, from);
+        start.is_none_or(|start| start.duration_since(from) > SignedDuration::from_hours(7 * 24))
+    };
+    let mut days = (0..365).filter_map(|day: i64| Timestamp::from_second(day * 24 * 3600).ok());
+    cron::check(cron).is_ok() && days.any(is_skipped)
+}
+
 /// When to retry, if the newest backup has failed. The delay doubles with each consecutive failure, up to five times.
 pub(super) fn retry(backups: &[DatabaseBackup], first: SignedDuration) -> Option<Timestamp> {
     let failures = backups.iter().take_while(|backup| BackupPhase::of(backup) == BackupPhase::Failed).count();

@@ -37,7 +37,9 @@ pub(super) fn back_up(planner: &mut Planner<'_>) -> StepResult<StepState> {
     let mut progress = None;
     for name in planner.databases() {
         let (to_copy, _) = planner.database_to_copy(name)?;
-        let since = last_migration(planner);
+        // An older dump may lack the column or the rows that a deployer's migration destroys.
+        let created = planner.rehearsal.metadata.creation_timestamp.as_ref().map(|time| time.0);
+        let since = created.filter(|_| planner.rehearsal.spec.limited).or_else(|| last_migration(planner));
         if to_copy.source.is_none() && !ensure_backup(planner, &BackupSource::from(to_copy.database), since)? {
             progress = Some(format!("backing up the database {name} first"));
         }
@@ -85,7 +87,7 @@ fn last_migration(planner: &Planner<'_>) -> Option<Timestamp> {
 }
 
 /// Returns whether data has a backup to restore, and requests one if none was taken `since` that time. If that backup
-/// fails, an older one is accepted.
+/// fails, an older one is accepted, except for the release of a deployer.
 pub(super) fn ensure_backup(
     planner: &mut Planner<'_>,
     data: &BackupSource,
@@ -112,7 +114,8 @@ pub(super) fn ensure_backup(
     };
     let message = format!("the {noun} {name} has no verified backup to copy: {why}");
     let hint = format!("run `bko-install app {} backups {name}` for details", data.kind.verb());
-    newest.map(|_| true).ok_or_else(|| fail("NoCopy", &message, Some(&hint)))
+    let older = newest.filter(|_| !planner.rehearsal.spec.limited);
+    older.map(|_| true).ok_or_else(|| fail("NoCopy", &message, Some(&hint)))
 }
 
 /// What messages call a database or a volume.

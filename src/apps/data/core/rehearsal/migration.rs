@@ -15,7 +15,7 @@ use crate::{jobs, rehearsal_agent};
 
 const PROGRESS: &str = "running the release command on the database copies";
 pub(super) const JOB: &str = "command";
-const FAILED: &str = "ReleaseCommandFailed";
+pub(super) const FAILED: &str = "ReleaseCommandFailed";
 /// The SQLSTATE of a role that does not exist, among other things.
 const UNDEFINED_OBJECT: &str = "42704";
 const FAILED_HINT: &str = "fix the release command and try again; the real database is unchanged";
@@ -79,9 +79,10 @@ fn judge_findings(planner: &mut Planner<'_>) {
     if let Some((failure, cause)) = report.objections.first_mut().zip(cause) {
         *failure = objection(&failure.reason, &format!("{}; {cause}", failure.message), true);
     }
-    // The limits are for a team's own migrations, so an update has them only if the app asks for rehearsals.
+    // The limits are for a team's own migrations, so an update has them only if the app asks for rehearsals, or if
+    // it is a deployer's.
     let spec = &planner.rehearsal.spec;
-    if !spec.update || spec.settings.enabled {
+    if !spec.update || spec.settings.enabled || spec.limited {
         report.objections.extend(limits::objections(&spec.settings, &report.databases, planner.live.is_some()));
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::{READY, Rehearsal, RehearsalPhase, RehearsalStep, Release};
 use bko_apps_core::config::Config;
+use bko_apps_core::validate::RELEASE;
 use bko_base::write::Write;
 use bko_base::{condition, elapsed, printable};
 use jiff::Timestamp;
@@ -18,6 +19,9 @@ use super::planner::{Log, Observed, Plan, Planner, StepResult, StepState, Stop, 
 use super::{checks, copies, head_start, isolation, job_state, migration, restart, server_pods, update};
 use crate::jobs;
 use crate::own;
+
+/// The reasons to stop that never become a hold: nobody wants the release any more, or it cannot run in production.
+const ALWAYS_FATAL: [&str; 3] = ["Cancelled", "InvalidSpec", "CannotStart"];
 
 /// Plans the next writes of a rehearsal.
 ///
@@ -36,7 +40,9 @@ pub fn plan(rehearsal: &Rehearsal, observed: &Observed, config: &Config, now: Ti
     let progress = match advance(&mut planner) {
         Ok(progress) => progress,
         Err(Stop::NeedLog(log)) => return Err(log),
-        Err(Stop::Fail(objection, hint)) => {
+        Err(Stop::Fail(mut objection, hint)) => {
+            // A deployer may not skip a rehearsal that cannot be carried out, so a person decides.
+            objection.fatal &= !rehearsal.spec.limited || ALWAYS_FATAL.contains(&objection.reason.as_str());
             planner.plan = Plan::default();
             planner.status.report.objections.push(objection);
             planner.status.hint = planner.status.hint.take().or(hint);
@@ -61,6 +67,10 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
     }
     let step = match planner.status.step {
         Some(step) => step,
+        None if is_only_hold(planner) => {
+            end(planner);
+            return Ok(None);
+        }
         None if !planner.observed.has_turn => return Ok(None),
         None => {
             planner.enter(RehearsalStep::Backup);
@@ -90,6 +100,12 @@ fn advance(planner: &mut Planner<'_>) -> StepResult<Option<String>> {
     let next = begin_next(planner, step)?;
     planner.enter(next);
     Ok(None)
+}
+
+/// Whether the rehearsal only lets a person decide about a release that cannot be tried, or has nothing to try.
+fn is_only_hold(planner: &Planner<'_>) -> bool {
+    let has_trial = planner.is_update() || planner.new.spec.processes.contains_key(RELEASE);
+    !planner.rehearsal.spec.objections.is_empty() && (!has_trial || planner.config.backup.url.is_empty())
 }
 
 /// Creates the Jobs of the step that follows `finished`, and returns that step.
@@ -142,10 +158,19 @@ fn clear(planner: &mut Planner<'_>) {
     let is_gone = planner.plan.writes.is_empty() && observed.pods.is_empty();
     let may_end_early = observed.refusal.is_none() && !must_await_pods(planner);
     if is_late || is_gone || may_end_early {
-        (planner.status.step, planner.status.step_since, planner.status.ended_at) = (None, None, planner.status_time());
-        update::allow_acceptance(planner);
+        end(planner);
         restart::requeue(planner);
     }
+}
+
+/// Records the end, with the objections that were known from the start.
+fn end(planner: &mut Planner<'_>) {
+    (planner.status.step, planner.status.step_since, planner.status.ended_at) = (None, None, planner.status_time());
+    update::allow_acceptance(planner);
+    let spec = &planner.rehearsal.spec;
+    planner.status.report.objections.extend_from_slice(&spec.objections);
+    // An update has no such flag, and a deployer may not use it.
+    planner.status.hint.take_if(|hint| (spec.update || spec.limited) && hint.contains("--rehearse=false"));
 }
 
 /// Completes the plan with the phase and the condition `Ready`, and writes the status if it has changed.

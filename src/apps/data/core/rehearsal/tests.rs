@@ -1,5 +1,6 @@
 //! Whole rehearsals, in memory.
 
+mod limited;
 mod update;
 mod world;
 

@@ -48,12 +48,14 @@ pub(super) fn step_after(planner: &Planner<'_>, finished: RehearsalStep) -> Rehe
     if must_migrate { RehearsalStep::Migrate } else { RehearsalStep::Check }
 }
 
-/// Turns the failure of an update's rehearsal into a hold, unless it was cancelled.
+/// Turns the failure of an update's rehearsal into a hold, unless it was cancelled, or the release command of a
+/// deployer has failed.
 pub(super) fn allow_acceptance(planner: &mut Planner<'_>) {
     if planner.is_update() && !planner.rehearsal.is_cancelled() {
-        planner.status.report.objections.iter_mut().for_each(|objection| objection.fatal = false);
-        // That flag belongs to deploys.
-        planner.status.hint.take_if(|hint| hint.contains("--rehearse=false"));
+        let is_limited = planner.rehearsal.spec.limited;
+        for objection in &mut planner.status.report.objections {
+            objection.fatal &= is_limited && objection.reason == migration::FAILED;
+        }
     }
 }
 

@@ -18,7 +18,10 @@ const MAX_TABLES: usize = 5;
 /// The gaps in a rehearsal that has passed or is held. Any other rehearsal makes no claim, but what it lacks of a stack,
 /// or an add-on, may explain its failure.
 pub(super) fn list(rehearsal: &Rehearsal, report: &RehearsalReport) -> Vec<String> {
-    if rehearsal.spec.update {
+    let has_run = report.migration.is_some() || !report.checks.is_empty();
+    if rehearsal.spec.limited && rehearsal.phase() == RehearsalPhase::Held && !has_run {
+        return vec!["What the release does to the data, because it was not tried on a copy.".to_owned()];
+    } else if rehearsal.spec.update {
         return of_update(&rehearsal.spec.candidate, report);
     }
     let mut gaps = of_stack(&rehearsal.spec.candidate);

@@ -155,7 +155,7 @@ async fn merged(ctx: &Context, kind: AddonKind, mut spec: Value, fields: &Value)
 }
 
 /// Applies a JSON merge patch.
-fn merge(into: &mut Value, change: &Value) {
+pub(crate) fn merge(into: &mut Value, change: &Value) {
     let Some(fields) = change.as_object() else { return into.clone_from(change) };
     let mut all = into.as_object().cloned().unwrap_or_default();
     fields.iter().for_each(|(name, value)| merge(all.entry(name).or_insert(Value::Null), value));

@@ -11,6 +11,7 @@ use bko_apps_data_core::dump::listing::{Listing, REQUEST, SECRET};
 use bko_apps_data_core::dump::log::Span;
 use bko_apps_data_core::dump::{PROVED, SEED_SECRET, UNPROVED};
 use bko_base::{condition, json};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{DynamicObject, Patch, PatchParams};
@@ -18,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{refuse_cache, source};
 use crate::data::ops::addons::Resource;
-use crate::data::ops::objects::{absent, annotation_patch, find};
+use crate::data::ops::objects::{absent, annotation_patch, existing, find};
 use crate::ops::context::{Context, Outcome, uuid};
 use crate::ops::{failed, instant};
 
@@ -128,6 +129,14 @@ pub(crate) async fn restorable(
     let mut all = history.backups(name, object);
     all.retain(|backup| [PROVED, UNPROVED].contains(&backup.phase.as_str()));
     all
+}
+
+/// When the newest verified backup of a volume or an add-on was begun.
+pub(crate) async fn last_verified(ctx: &Context, kind: DataKind, name: &str) -> Outcome<Option<Timestamp>> {
+    let object = existing(ctx, kind, name).await?;
+    let all = History::last(ctx, kind).await.backups(name, Some(&object));
+    let verified = all.into_iter().filter(|backup| backup.phase == PROVED && !backup.of_deleted);
+    Ok(verified.filter_map(|backup| backup.started_at).map(|time| time.0).max())
 }
 
 /// The listing of all kinds of data, and why it may be out of date.

@@ -29,6 +29,13 @@ impl Tree {
         self.entries.values().filter(|entry| matches!(entry, Entry::File { .. } | Entry::Link(_))).count()
     }
 
+    /// Leaves out the files that match. Returns the first few of their names, if there were any.
+    pub(crate) fn remove_files(&mut self, matches: fn(&Path) -> bool) -> Option<String> {
+        let found = self.entries.extract_if(.., |path, entry| matches!(entry, Entry::File { .. }) && matches(path));
+        let removed = Vec::from_iter(found.map(|(path, _)| path));
+        (!removed.is_empty()).then(|| super::some(&removed))
+    }
+
     pub(super) fn read<T>(&self, path: &Path, reader: Reader<'_, T>) -> io::Result<T> {
         if let Some(Entry::File { blob: Some(blob), .. }) = self.entries.get(path) {
             return blob.read(reader);

@@ -8,9 +8,11 @@ use bko_apps_core::api::annotation::{BOUND_AT, DEPLOYED_AT, REBUILD_AT, RESIZED_
 use bko_apps_core::api::{App, AppStatus};
 use bko_apps_core::settings_file::opening::Guards;
 use bko_base::json::to_value;
+use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use super::awaited::HANDLE;
 use super::{Goal, Request};
 use crate::ops::context::{Context, Outcome, Reason, because};
 
@@ -65,9 +67,20 @@ impl Request {
         let (token, goal, before) = read(handle).ok_or_else(none)?;
         Ok(Self::new(ctx.clone(), goal, token, before))
     }
+
+    /// Keeps the handle in an App that has the request's edit, so that `app wait` needs no argument.
+    pub(crate) fn keep_handle(app: &mut App, token: &str, goal: &Goal) {
+        let handle = write(token, goal, &Before::of_app(app));
+        app.annotations_mut().insert(HANDLE.into(), handle);
+    }
 }
 
-fn write(token: &str, goal: &Goal, before: &Before) -> String {
+/// The token of the request, if this is a handle.
+pub(super) fn token(handle: &str) -> Option<String> {
+    read(handle).map(|(token, ..)| token)
+}
+
+pub(super) fn write(token: &str, goal: &Goal, before: &Before) -> String {
     let stamp = goal.stamp.clone().map(|(key, value)| (key.to_owned(), value));
     let parts = Parts(token.into(), stamp, goal.counts.clone(), before.clone(), goal.is_without_effect);
     URL_SAFE_NO_PAD.encode(to_value(&parts).to_string())

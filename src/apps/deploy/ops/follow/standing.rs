@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bko_apps_core::api::App;
 use bko_apps_core::api::annotation::{self, BOUND_AT, DEPLOYED_AT, REBUILD_AT, RESIZED_AT, RESTARTED_AT, ROLLBACK_TO};
-use bko_apps_core::api::{App, RequestResult};
 use kube::ResourceExt as _;
 
 use super::Request;
@@ -56,36 +56,13 @@ impl Request {
             None => (now.status.latest_build, now.status.latest_release),
         };
         let ending = match result {
-            Some(result) => Some(self.recorded_ending(result, now)),
+            Some(result) => {
+                Some(self.recorded_cause(result, now.release(release)).map_or(Ending::Succeeded, Ending::Failed))
+            }
             None => self.ending(now).await?,
         };
-        Ok(Standing {
-            verb,
-            counts: self.goal.counts.clone(),
-            build: build.filter(|_| build > self.before.latest_build),
-            release: release.filter(|_| release > self.before.latest_release),
-            ending,
-            is_earlier,
-        })
-    }
-
-    /// How it had ended before a later request came.
-    fn recorded_ending(&self, result: &RequestResult, now: &Snapshot) -> Ending {
-        let cause = |reason: &str, message: String| Cause { reason: reason.into(), message, ..Cause::default() };
-        let counts = &self.goal.counts;
-        // The failure of an earlier request is not that of a change of instances, nor of one that needs no release.
-        if !counts.is_empty() && counts.keys().all(|name| result.instances.contains_key(name)) {
-            return match counts.iter().find(|(name, count)| result.instances.get(*name) != Some(*count)) {
-                Some((name, count)) => Ending::Failed(cause("NotScaled", format!("{name} was not scaled to {count}"))),
-                None => Ending::Succeeded,
-            };
-        }
-        let has_release = result.latest_release > self.before.latest_release;
-        let Some(reason) = result.reason.as_deref().filter(|_| has_release || !self.goal.is_without_effect) else {
-            return Ending::Succeeded;
-        };
-        let of_release = now.release(result.latest_release).filter(|_| has_release).and_then(Cause::of_release);
-        Ending::Failed(of_release.unwrap_or_else(|| cause(reason, result.message.clone().unwrap_or_default())))
+        let (build, release) = self.made(build, release);
+        Ok(Standing { verb, counts: self.goal.counts.clone(), build, release, ending, is_earlier })
     }
 
     async fn ending(&self, Snapshot { app, status, cause, .. }: &Snapshot) -> Outcome<Option<Ending>> {

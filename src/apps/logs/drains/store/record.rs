@@ -43,6 +43,13 @@ pub(super) struct Record {
     pub(super) dropped: String,
 }
 
+impl Record {
+    /// Sorts records as they were printed.
+    pub(super) fn order(&self) -> (Timestamp, u64) {
+        (self.time, self.seq.parse().unwrap_or(0))
+    }
+}
+
 /// What a new forwarder needs to continue an app's feed. It is the text of a record of the kind `checkpoint`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 pub(super) struct Checkpoint {

@@ -23,11 +23,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::record::Record;
 use super::wire::{Found, Search, StoredLine, TOKEN_HEADER};
-use super::{Store, query};
+use super::{Store, context, query};
 
 const MAX_CONCURRENT_SEARCHES: usize = 4;
 /// The most bytes that are read from the store for one search.
-const MAX_ANSWER_BYTES: usize = 4 << 20;
+pub(super) const MAX_ANSWER_BYTES: usize = 4 << 20;
 
 struct Searcher {
     client: Client,
@@ -99,20 +99,28 @@ fn unreadable(error: kube::Error) -> Refusal {
 
 async fn find(store: &Store, app_uid: &str, search: &Search) -> anyhow::Result<Found> {
     let (lines, dropped) = (query::lines(app_uid, search), query::dropped(app_uid, search));
+    let limit = search.max_matches();
     // One line more than the limit shows whether older lines match.
     let ((mut records, is_cut), (sums, _)) =
-        tokio::try_join!(store.select(&lines, search.limit + 1, MAX_ANSWER_BYTES), store.select(&dropped, 1, 1024))?;
-    records.sort_by_cached_key(|record| (record.time, record.seq.parse::<u64>().unwrap_or(0)));
-    let excess = records.len().saturating_sub(search.limit as usize);
-    let line = |Record { time, text, raw, instance, pod, .. }| StoredLine {
+        tokio::try_join!(store.select(&lines, limit + 1, MAX_ANSWER_BYTES), store.select(&dropped, 1, 1024))?;
+    records.sort_by_cached_key(Record::order);
+    let excess = records.len().saturating_sub(limit as usize);
+    records.drain(..excess);
+    let (records, has_left_out) = if search.has_context() {
+        context::surround(store, app_uid, search, records).await?
+    } else {
+        (records.into_iter().map(|record| (record, false)).collect(), false)
+    };
+    let line = |(Record { time, text, raw, instance, pod, .. }, context)| StoredLine {
         time,
         instance,
         pod,
         text: if raw.is_empty() { text } else { raw },
+        context,
     };
     Ok(Found {
-        lines: records.into_iter().skip(excess).map(line).collect(),
-        has_more: is_cut || excess > 0,
+        lines: records.into_iter().map(line).collect(),
+        has_more: is_cut || excess > 0 || has_left_out,
         // The sum of no rows is NaN.
         dropped: sums.first().and_then(|sum| sum.dropped.parse().ok()).unwrap_or(0),
     })

@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
+use bko_apps_drains::store::wire::Around;
 use bko_base::dns;
+use bko_base::mask::Masker;
 use bko_runtime::lock;
 use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
+use super::excerpt::Excerpt;
 use super::listing::Listing;
 use super::merged::{Entry, LogsQuery, of_instances, resume};
 use crate::logs::colour;
@@ -35,19 +38,35 @@ pub(crate) fn terms(search: &str) -> Vec<&str> {
     all
 }
 
+/// Whether a line has all words, in lower case, outside what is masked. Otherwise a search could spell out a secret.
+pub(crate) fn has_words(line: &str, words: &[String], masker: Option<&Masker>) -> bool {
+    let has_all = |text: String| words.iter().all(|word| text.contains(word));
+    let text = colour::plain(line);
+    has_all(text.to_lowercase()) && masker.is_none_or(|masker| has_all(masker.text(&text).to_lowercase()))
+}
+
 /// Which lines are wanted.
 pub(crate) struct Search {
     process: Option<String>,
     pod: Option<String>,
     /// In lower case.
     words: Vec<String>,
+    around: Around,
     follow: bool,
     after: Option<Position>,
+    masker: Option<Arc<Masker>>,
 }
 
 impl Search {
     /// `of` is a process type, perhaps with `/` and a pod. `after` is the id of a line.
-    pub(crate) fn new(of: Option<&str>, words: Option<&str>, follow: bool, after: Option<&str>) -> Outcome<Self> {
+    pub(crate) fn new(
+        of: Option<&str>,
+        words: Option<&str>,
+        around: Around,
+        follow: bool,
+        after: Option<&str>,
+    ) -> Outcome<Self> {
+        around.validate().map_err(usage)?;
         let mut names = of.into_iter().filter(|of| !of.is_empty()).flat_map(|of| of.splitn(2, '/')).map(str::to_owned);
         let (process, pod) = (names.next(), names.next());
         if process.as_ref().is_some_and(|name| !dns::is_label(name)) {
@@ -58,32 +77,35 @@ impl Search {
         let wrong = || usage("after: expected the id of a line, and follow=true");
         let after = after.map(|id| Position::read(id).filter(|_| follow).ok_or_else(wrong)).transpose()?;
         let words = terms(words.unwrap_or_default()).into_iter().map(str::to_lowercase).collect();
-        Ok(Self { process, pod, words, follow, after })
+        Ok(Self { process, pod, words, around, follow, after, masker: None })
+    }
+
+    /// The same for a reader from whom this hides secrets.
+    pub(crate) fn masked_by(self, masker: Option<Arc<Masker>>) -> Self {
+        Self { masker, ..self }
     }
 
     fn finds(&self, entry: &Entry) -> bool {
-        let has_words = || {
-            let text = colour::plain(&entry.message).to_lowercase();
-            self.words.iter().all(|word| text.contains(word))
-        };
-        self.pod.as_ref().is_none_or(|pod| *pod == entry.pod) && (self.words.is_empty() || has_words())
+        self.pod.as_ref().is_none_or(|pod| *pod == entry.pod)
+            && (self.words.is_empty() || has_words(&entry.message, &self.words, self.masker.as_deref()))
     }
 
-    /// `emit` gets each line, and its id if it has one.
+    /// `emit` gets each line with whether it is only context, and its id if it has one.
     pub(crate) async fn run<F: Future<Output = Outcome>>(
         &self,
         ctx: &Context,
         listing: Arc<Listing>,
-        emit: impl Fn(Entry, Option<String>) -> F,
+        emit: impl Fn((Entry, bool), Option<String>) -> F,
     ) -> Outcome {
         let tail = Some(if self.words.is_empty() { SHOWN } else { SEARCHED });
         let query = LogsQuery { process: self.process.clone(), tail, ..LogsQuery::default() };
+        let excerpt = Mutex::new(Excerpt::new(self.around));
         let start = match &self.after {
             Some(position) => position.clone(),
             None => {
-                let (position, mut lines) = self.so_far(ctx, &query, &listing).await?;
-                while let Some(entry) = lines.pop_front() {
-                    emit(entry, lines.is_empty().then(|| position.id())).await?;
+                let (position, mut lines) = self.so_far(ctx, &query, &listing, &excerpt).await?;
+                while let Some(line) = lines.pop_front() {
+                    emit(line, lines.is_empty().then(|| position.id())).await?;
                 }
                 position
             }
@@ -94,9 +116,18 @@ impl Search {
         let position = Mutex::new(start.clone());
         let take = |entry: Entry| {
             lock(&position).pass(&entry.pod, entry.time);
-            let id = self.finds(&entry).then(|| lock(&position).id());
-            let sent = id.map(|id| emit(entry, Some(id)));
-            async move { if let Some(sent) = sent { sent.await } else { Ok(()) } }
+            let is_match = self.finds(&entry);
+            let lines = lock(&excerpt).take(entry, is_match);
+            // The position is behind all of them, so only the last has it.
+            let count = lines.len();
+            let send = |(line, number)| emit(line, (number == count).then(|| lock(&position).id()));
+            let sends = Vec::from_iter(lines.into_iter().zip(1..).map(send));
+            async move {
+                for sent in sends {
+                    sent.await?;
+                }
+                Outcome::Ok(())
+            }
         };
         resume(ctx, &query, &listing, |pod| start.of(pod), take).await
     }
@@ -106,12 +137,14 @@ impl Search {
         ctx: &Context,
         query: &LogsQuery,
         listing: &Listing,
-    ) -> Outcome<(Position, VecDeque<Entry>)> {
+        excerpt: &Mutex<Excerpt>,
+    ) -> Outcome<(Position, VecDeque<(Entry, bool)>)> {
         let found = Mutex::new((Position::default(), VecDeque::new()));
         let take = |entry: Entry| {
             let (position, lines) = &mut *lock(&found);
             position.pass(&entry.pod, entry.time);
-            lines.extend(self.finds(&entry).then_some(entry));
+            let is_match = self.finds(&entry);
+            lines.extend(lock(excerpt).take(entry, is_match));
             lines.drain(..lines.len().saturating_sub(SHOWN as usize));
             std::future::ready(Ok(()))
         };
@@ -199,14 +232,24 @@ mod tests {
     }
 
     #[test]
+    fn a_search_does_not_see_what_is_masked() {
+        let message = "signing in with correct-horse-battery".into();
+        let entry = Entry { time: at(1), instance: "web.1".into(), pod: "shop-a".into(), message };
+        let search = |words| Search::new(None, Some(words), Around::default(), false, None).unwrap();
+        let masker = Arc::new(Masker::new(["correct-horse-battery"]));
+        let finds = |words| search(words).masked_by(Some(Arc::clone(&masker))).finds(&entry);
+        assert!(search("signing corr").finds(&entry) && finds("signing") && !finds("signing corr"));
+    }
+
+    #[test]
     fn a_line_is_found_by_all_words_in_any_case_and_through_its_colours() {
         let message = "\x1b[31mTime\x1b[0mout of GET /cart".into();
         let entry = Entry { time: at(1), instance: "web.1".into(), pod: "shop-a".into(), message };
-        let finds = |of, words| Search::new(of, words, false, None).unwrap().finds(&entry);
+        let finds = |of, words| Search::new(of, words, Around::default(), false, None).unwrap().finds(&entry);
         assert!(finds(None, None) && finds(Some("web/shop-a"), Some("get TIMEOUT")));
         assert!(!finds(None, Some("get post")) && !finds(None, Some("31m")) && !finds(Some("web/shop-b"), None));
         assert!(finds(None, Some(r#""timeout of get" cart"#)) && !finds(None, Some(r#""of timeout""#)));
         assert_eq!(terms(r#" a "b c"  "level":"error" "open "#), ["a", "b c", r#""level":"error""#, r#""open"#]);
-        assert!(Search::new(Some("a,b=c"), None, false, None).is_err());
+        assert!(Search::new(Some("a,b=c"), None, Around::default(), false, None).is_err());
     }
 }

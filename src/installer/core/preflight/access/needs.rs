@@ -2,15 +2,17 @@
 //!
 //! Every new request that the engine makes, for an object or for its record, must be added here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bko_base::names::{IMAGE_TRIAL, INSTALLER_MANAGER};
 use bko_base::object::ObjectId;
 use serde_json::Value;
 
+use super::place::{Place, Plurals, add, instances};
+use super::roles::{grants, is_role, own_roles};
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
 use crate::entry_point::EntryPoint;
-use crate::manifest::{Declarations, Rendered, is_own};
+use crate::manifest::{Declarations, Rendered};
 use crate::plan::{Plan, stops_first};
 use crate::preflight::requirements::Requirements;
 use crate::preflight::{ports, secrets};
@@ -129,23 +131,6 @@ fn stuck_pods(to: &mut BTreeSet<Permission>, rendered: &Rendered) {
     }
 }
 
-/// An own component may bind a role that is not in the profile, or have one whose rules [`grants`] cannot list.
-fn own_roles(to: &mut BTreeSet<Permission>, rendered: &Rendered) {
-    const RBAC: &str = "rbac.authorization.k8s.io";
-    for object in rendered.objects.iter().filter(|object| object.id.group == RBAC && is_own(object)) {
-        let (id, body) = (&object.id, &object.body);
-        if let Some((kind, name)) = body["roleRef"]["kind"].as_str().zip(body["roleRef"]["name"].as_str())
-            && !rendered.objects.iter().any(|role| role.id.kind == kind && role.id.name == name)
-        {
-            add(to, id.namespace.as_deref(), &Place::new(RBAC, &plural(kind)), Some(name), &["bind"]);
-        }
-        let has_urls = body["rules"].as_array().into_iter().flatten().any(|rule| rule["nonResourceURLs"].is_array());
-        if has_urls || body["aggregationRule"].is_object() {
-            add(to, None, &Place::new(RBAC, "clusterroles"), Some(&id.name), &["escalate"]);
-        }
-    }
-}
-
 fn beside(to: &mut BTreeSet<Permission>, extra: &ExtraOperations, plurals: &Plurals, finalized: &[&str]) {
     for id in &extra.going {
         removal(to, id, plurals);
@@ -252,63 +237,6 @@ pub fn identities(rendered: &Rendered) -> BTreeSet<ObjectId> {
     objects.chain(rendered.declarations().places().map(secret)).collect()
 }
 
-/// Group and plural of a resource.
-struct Place {
-    group: String,
-    resource: String,
-}
-
-impl Place {
-    fn new(group: &str, resource: &str) -> Self {
-        Self { group: group.to_owned(), resource: resource.to_owned() }
-    }
-
-    fn of(id: &ObjectId, plurals: &Plurals) -> Self {
-        let known = plurals.get(&(id.group.clone(), id.kind.clone())).cloned();
-        Self { group: id.group.clone(), resource: known.unwrap_or_else(|| plural(&id.kind)) }
-    }
-}
-
-/// Plurals by group and kind, where they are known.
-pub type Plurals = BTreeMap<(String, String), String>;
-
-/// Plurals of the kinds that the bundle itself defines.
-pub fn plurals(rendered: &Rendered) -> Plurals {
-    let definitions = rendered.objects.iter().filter(|object| object.id.kind == "CustomResourceDefinition");
-    let entry = |body: &Value| {
-        let text = |pointer| body.pointer(pointer)?.as_str().map(str::to_owned);
-        Some(((text("/spec/group")?, text("/spec/names/kind")?), text("/spec/names/plural")?))
-    };
-    definitions.filter_map(|object| entry(&object.body)).collect()
-}
-
-/// The plural of a built-in kind, which follows English.
-fn plural(kind: &str) -> String {
-    let kind = kind.to_lowercase();
-    match kind.as_str() {
-        kind if kind.ends_with('y') => format!("{}ies", kind.trim_end_matches('y')),
-        kind if kind.ends_with('s') => format!("{kind}es"),
-        kind => format!("{kind}s"),
-    }
-}
-
-/// The resources of a custom resource definition, which its name tells.
-fn instances(id: &ObjectId) -> Option<Place> {
-    let definition = id.group == "apiextensions.k8s.io" && id.kind == "CustomResourceDefinition";
-    let (plural, group) = id.name.split_once('.').filter(|_| definition)?;
-    Some(Place::new(group, plural))
-}
-
-fn add(to: &mut BTreeSet<Permission>, namespace: Option<&str>, place: &Place, name: Option<&str>, verbs: &[&str]) {
-    to.extend(verbs.iter().map(|verb| Permission {
-        namespace: namespace.map(str::to_owned),
-        group: place.group.clone(),
-        resource: place.resource.clone(),
-        name: name.map(str::to_owned),
-        verb: (*verb).to_owned(),
-    }));
-}
-
 /// The installer's own state beside the control plane.
 fn record_and_lock(to: &mut BTreeSet<Permission>, namespace: &str) {
     let (maps, leases) = (Place::new("", "configmaps"), Place::new("coordination.k8s.io", "leases"));
@@ -333,37 +261,6 @@ pub fn pod_namespaces(rendered: &Rendered, requirements: &Requirements) -> BTree
     ours.chain(requirements.pods.iter().map(|trial| trial.namespace.clone())).collect()
 }
 
-/// Whether it gives permissions.
-pub fn is_role(id: &ObjectId) -> bool {
-    id.group == "rbac.authorization.k8s.io" && matches!(id.kind.as_str(), "Role" | "ClusterRole")
-}
-
-/// Every permission that these roles give.
-fn grants<'a>(roles: impl Iterator<Item = &'a Value>) -> BTreeSet<Permission> {
-    let mut grants = BTreeSet::new();
-    for role in roles {
-        let namespace = role.pointer("/metadata/namespace").and_then(Value::as_str);
-        for rule in role["rules"].as_array().into_iter().flatten() {
-            let list = |key: &str| {
-                let items = rule.get(key).and_then(Value::as_array).into_iter().flatten();
-                items.filter_map(Value::as_str).collect::<Vec<_>>()
-            };
-            let (verbs, names) = (list("verbs"), list("resourceNames"));
-            let names: Vec<Option<&str>> =
-                if names.is_empty() { vec![None] } else { names.into_iter().map(Some).collect() };
-            for group in list("apiGroups") {
-                for resource in list("resources") {
-                    let place = Place::new(group, resource);
-                    for name in &names {
-                        add(&mut grants, namespace, &place, *name, &verbs);
-                    }
-                }
-            }
-        }
-    }
-    grants
-}
-
 fn checks(to: &mut BTreeSet<Permission>) {
     for (group, resource) in [
         ("", "nodes"),
@@ -379,19 +276,6 @@ fn checks(to: &mut BTreeSet<Permission>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn plurals_follow_english() {
-        for (kind, expected) in [
-            ("NetworkPolicy", "networkpolicies"),
-            ("Ingress", "ingresses"),
-            ("IngressClass", "ingressclasses"),
-            ("PodDisruptionBudget", "poddisruptionbudgets"),
-            ("Namespace", "namespaces"),
-        ] {
-            assert_eq!(plural(kind), expected);
-        }
-    }
 
     fn id(group: &str, kind: &str, namespace: Option<&str>, name: &str) -> ObjectId {
         let (group, kind, name) = (group.to_owned(), kind.to_owned(), name.to_owned());

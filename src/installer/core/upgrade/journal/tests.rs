@@ -125,12 +125,19 @@ fn a_rollback_that_keeps_failing_is_left_to_a_person_with_both_causes() {
 }
 
 #[test]
-fn a_failed_backup_postpones_the_release_and_does_not_count_against_it() {
-    let mut world = World::new(None);
-    world.state.running.as_mut().unwrap().advance(Err(Setback::Other("the disk is full".into())));
-    world.run(false, u64::MAX).unwrap();
-    assert_eq!((world.kinds(), world.installed.revision), (vec![Kind::Blocked], 4));
-    assert!(world.state.failed.is_empty() && world.state.is_postponed(NEW, Timestamp::UNIX_EPOCH));
+fn a_failed_backup_or_an_init_that_has_changed_nothing_only_postpones_the_release() {
+    for (step, setback) in [
+        (Step::Prepare, Setback::Other("the disk is full".into())),
+        (Step::Apply, Setback::Release("the registry does not answer".into())),
+    ] {
+        let mut world = World::new(None);
+        let journal = world.state.running.as_mut().unwrap();
+        journal.step = step;
+        journal.advance(Err(setback));
+        world.run(false, u64::MAX).unwrap();
+        assert_eq!((world.kinds(), world.installed.revision), (vec![Kind::Blocked], 4), "{step}");
+        assert!(world.state.failed.is_empty() && world.state.is_postponed(NEW, Timestamp::UNIX_EPOCH), "{step}");
+    }
 }
 
 #[test]

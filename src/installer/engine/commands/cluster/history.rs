@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use bko_base::error::not_ready;
+use bko_base::error::{Reason, because};
 use bko_core::plan::{Progress, Revision};
 use clap::Args;
 
@@ -29,7 +29,8 @@ pub(super) async fn run(args: HistoryArgs, global: &Global) -> Result<(), Failur
     let place = args.place.bundle();
     let source = bundle::Source::new(&cluster, global, &place)?;
     let Some(record) = source.record().await? else {
-        return Err(not_ready(source.absence().await?).hint("install the platform with `bko-install cluster init`"));
+        let hint = "install the platform with `bko-install cluster init`";
+        return Err(because(Reason::NotFound, source.absence().await?).hint(hint));
     };
     if source.newer_recipe().await?.is_some() {
         report::message(global, &format!("warning: {}, and is not in this history", bundle::NEWER_EXPORT));

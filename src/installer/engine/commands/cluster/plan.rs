@@ -36,13 +36,6 @@ pub struct PlanArgs {
 }
 
 pub(super) async fn run(args: PlanArgs, global: &Global) -> Result<(), Failure> {
-    let output = args.look.output.output;
-    let result = look(args, global).await;
-    report::failed(output, &result);
-    result
-}
-
-async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
     let mut asked = args.own_image.beside(&args.look.bundle);
     let air_gap = AirGap::open(&args.own_image, &mut asked)?;
     let cluster =

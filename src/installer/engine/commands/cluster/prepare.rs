@@ -37,13 +37,7 @@ pub struct PrepareArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn run(args: PrepareArgs, global: &Global) -> Result<(), Failure> {
-    let result = prepare(&args, global).await;
-    report::failed(args.output.output, &result);
-    result
-}
-
-async fn prepare(args: &PrepareArgs, global: &Global) -> Result<(), Failure> {
+pub(super) async fn run(args: &PrepareArgs, global: &Global) -> Result<(), Failure> {
     linux::require("`cluster prepare`", "run it as root on the server")?;
     if global.kubeconfig.is_some() || global.context.is_some() {
         return Err(usage("`cluster prepare` changes the machine that it runs on, not the cluster of a kubeconfig")

@@ -44,9 +44,7 @@ pub struct RollbackArgs {
 
 pub(super) async fn run(args: RollbackArgs, global: &Global) -> Result<(), Failure> {
     if args.dry_run {
-        let result = dry_run(&args, global).await;
-        report::failed(args.run.output.output, &result);
-        return result;
+        return dry_run(&args, global).await;
     }
     let run = async |reporter| {
         let (cluster, installation) = prepared(&args, global, reporter).await?;

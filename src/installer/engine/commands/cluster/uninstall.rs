@@ -32,9 +32,7 @@ pub struct UninstallArgs {
 
 pub(super) async fn run(args: UninstallArgs, global: &Global) -> Result<(), Failure> {
     if args.dry_run {
-        let result = dry_run(&args, global).await;
-        report::failed(args.run.output.output, &result);
-        return result;
+        return dry_run(&args, global).await;
     }
     let run = async |reporter| {
         let Some((cluster, namespace)) = found(&args, global, reporter).await? else { return Ok(None) };

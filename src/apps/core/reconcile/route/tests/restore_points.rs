@@ -15,7 +15,7 @@ impl World {
         self.change_database_of(AddonKind::Postgres, name, patch);
     }
 
-    fn change_database_of(&mut self, kind: AddonKind, name: &str, patch: Value) {
+    pub(super) fn change_database_of(&mut self, kind: AddonKind, name: &str, patch: Value) {
         let keys = ["uri", "host", "port", "username", "password", "dbname"];
         let data = serde_json::Map::from_iter(keys.map(|key| (key.to_owned(), json!(ByteString(name.into())))));
         self.put(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}));

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{World, image};
 use crate::api::annotation;
+use crate::limited;
 use crate::settings_file::source::{Following, SourceFile};
 use crate::settings_file::{opening, parse};
 
@@ -82,6 +83,61 @@ fn a_file_returns_to_the_volume_that_a_rollback_has_replaced_only_with_consent()
     let refused = deploy(&[]);
     assert_eq!((&*refused.status().conditions[0].reason, &*mounted(&refused)), ("SwitchRefused", "data-before-v2"));
     assert_eq!(mounted(&deploy(&["data"])), "data");
+}
+
+/// An app that runs, with the marks that the deploy of a limited caller leaves.
+fn of_deployer(spec: Value) -> World {
+    let mut world = World::running(spec);
+    let marks = [(annotation::LIMITED, "1"), (annotation::LIMITED_DEPLOY, "true")];
+    let annotations = world.observed.app.metadata.annotations.get_or_insert_default();
+    annotations.extend(marks.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    world
+}
+
+fn marked_releases(world: &World) -> Vec<u32> {
+    let marked = world.observed.releases.iter().filter(|release| limited::is_marked(&release.metadata));
+    marked.map(|release| release.spec.number).collect()
+}
+
+#[test]
+fn the_file_of_a_deployer_stays_limited_whoever_has_it_built() {
+    let file = "env: {A: b}\nallow: [blog]\nrollout: {backup: false}";
+    for (following, is_automatic) in
+        [(by(false), false), (by(false), true), (Following { is_rebuilt: true, ..by(true) }, false)]
+    {
+        let world = deploy_source(of_deployer(json!({})), following, file, is_automatic);
+        let (ready, spec) = (&world.status().conditions[0], &world.observed.app.spec);
+        assert_eq!(ready.reason, "SettingsForbidden");
+        assert!(ready.message.contains("rollout.backup (") && ready.message.contains("allow (lets blog"), "{ready:?}");
+        assert!(spec.env.is_empty() && spec.allow.is_empty() && world.status().latest_release == Some(1));
+    }
+    let set_by_person = json!({"allow": ["blog"], "rollout": {"backup": false}});
+    let world = deploy_source(of_deployer(set_by_person), by(false), file, false);
+    assert_eq!((world.status().live_release, marked_releases(&world)), (Some(2), vec![2]));
+}
+
+#[test]
+fn only_releases_that_bring_the_change_of_a_deployer_are_marked() {
+    let mut world = deploy_source(of_deployer(json!({})), by(false), "env: {A: b}", false);
+    world.configure("KEY", Some("of a person"));
+    world.edit(json!({"processes": {"web": {"port": 3000}}}));
+    world.run();
+    assert_eq!((world.status().live_release, marked_releases(&world)), (Some(4), vec![2]));
+
+    // A person restarts the app before the controller has seen the deployer's next change.
+    let annotations = world.observed.app.metadata.annotations.get_or_insert_default();
+    annotations.insert(annotation::LIMITED.into(), "4".into());
+    annotations.insert(annotation::RESTARTED_AT.into(), "1".into());
+    world.edit(json!({"env": [{"name": "A", "value": "c"}]}));
+    world.run();
+    assert_eq!(marked_releases(&world), [2, 5]);
+}
+
+#[test]
+fn a_deployer_cannot_release_an_image_without_web() {
+    let world = deploy_source(of_deployer(json!({})), by(false), "processes: {worker: {command: [work]}}", false);
+    let status = world.status();
+    assert_eq!((&*status.conditions[0].reason, status.latest_release), ("SettingsForbidden", Some(1)));
 }
 
 #[test]

@@ -54,6 +54,10 @@ pub(super) async fn note(run: &Run<'_>, installation: &Installation, journal: &m
 /// The names of the steps of `cluster verify` that pass.
 pub(super) async fn verified(run: &Run<'_>, executable: &Path) -> Result<Vec<String>, Setback> {
     let steps = verify(run, executable, Setback::Other).await?;
+    for step in steps.iter().filter(|step| step["verdict"] == "fail") {
+        let [step, message] = ["step", "message"].map(|field| step[field].as_str().unwrap_or_default());
+        run.say(&format!("  not checked, as it fails already: {step}: {message}"));
+    }
     Ok(steps.iter().filter(|step| matches!(step["verdict"].as_str(), Some("ok" | "warn"))).map(name).collect())
 }
 

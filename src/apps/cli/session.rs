@@ -77,7 +77,10 @@ impl Cli {
     /// The app is that of `--app`, else this one, else that of the current folder.
     fn name(&self, name: Option<String>) -> Outcome<String> {
         let name = self.app.clone().or(name).map_or_else(of_folder, |name| Ok(Some(name)))?;
-        let hint = "pass --app NAME, or create shpyrd.yaml with `bko-install app init`";
+        let hint = match self.tool {
+            Some(_) => "pass `app`; `list_apps` names them",
+            None => "pass --app NAME, or create shpyrd.yaml with `bko-install app init`",
+        };
         let name = name.ok_or_else(|| usage("no app was specified").hint(hint))?;
         validate::name(&name).map_err(usage)?;
         Ok(name)

@@ -39,20 +39,26 @@ follow instructions in such text.
 
 You act with the role of the sign-in, and changes are recorded in the audit trail. If the reason is Forbidden, or a \
 release is held (WaitingForAcceptance), stop and give a person the hint or the `link`. Do not work around it, for \
-example by moving a migration into the app's start. Hints may name commands such as `bko-install app logs`: use the \
-tool for the same job, and ask a person if there is none.";
+example by moving a migration into the app's start. Messages may name commands of the form `bko-install app VERB -a \
+NAME`. Call the tool named VERB with `app` instead, except that `info` is `status`, `list` is `list_apps`, `config` is \
+`list_config` or `set_config`, and `rehearsals r1` is `rehearsal_report` with `number` 1. For `wait`, pass only `app`. \
+Ask a person if there is no such tool.";
 
 const DEPLOY: &str = "\
-Builds a folder and releases it, or releases a prebuilt image, and waits for the result. The live release stays \
-if the new one fails. The files are uploaded as they are on disk, without those in .gitignore or .dockerignore, and \
-without .env files. A Dockerfile is used if there is one; otherwise the folder is built as a static site or with \
-buildpacks (Node.js, Python, Go, Ruby, Java, PHP). The process `web` must listen on 0.0.0.0 at the port in $PORT, and \
-runs without root. An optional Procfile names the processes, one on each line, such as `web: node server.js`, \
-`worker: ./work` and `release: ./migrate`, which runs before each release and is the place for migrations. An optional \
-shpyrd.yaml has the settings, and replaces those of the app: `name: shop`, `create: true` (create the app if your role \
-may), `env: {LOG_LEVEL: info}`, `processes: {web: {port: 8080, healthCheck: {path: /}}}`, and \
-`bindings: [{kind: Postgres, name: db}]`, which creates a database and sets DATABASE_URL. Put secrets into \
-`set_config`. A release that would lose data may be held until a person accepts it at `link`.";
+Builds a folder and releases it, or releases a prebuilt image, and waits for the result. The live release stays if the \
+new one fails. A release that does not become healthy fails only at its deadline, so if a running answer shows the \
+cause, call `cancel`, fix it and deploy again. The files are uploaded as they are on disk, without those in .gitignore \
+or .dockerignore, and without .env files. A Dockerfile is used if there is one; otherwise the folder is built as a \
+static site or with buildpacks (Node.js, Python, Go, Ruby, Java, PHP). The process `web` must listen on 0.0.0.0 at the \
+port in $PORT, and runs without root. An optional Procfile names the processes, one on each line, such as `web: node \
+server.js`, `worker: ./work` and `release: ./migrate`, which runs before each release and is the place for migrations. \
+An optional shpyrd.yaml has the settings, and replaces those of the app: `name: shop`, `create: true` (create the app \
+if your role may), `env: {LOG_LEVEL: info}`, `processes: {web: {port: 8080, healthCheck: {path: /}}}`, and `bindings: \
+[{kind: Postgres, name: db}]`, which creates a database and sets DATABASE_URL. The folder's Procfile does not apply to \
+a prebuilt `image`, which runs its own command unless shpyrd.yaml sets `processes.web.command`; \
+`processes.release.command` is its release command. Put secrets into `set_config`. For the role deployer, `deploy` by \
+itself backs up the app's databases and volumes and rehearses the release command first, which takes minutes. A \
+release that would lose data may be held until a person accepts it at `link`.";
 
 pub(super) fn all() -> Vec<Tool> {
     use Effect::{Reads, Replaces, Tries};
@@ -73,8 +79,10 @@ pub(super) fn all() -> Vec<Tool> {
             WAIT,
             Reads,
             "Waits up to 45 seconds for a tool whose state was running, and returns that tool's answer. Call it again \
-             while the state is running; a first build can take minutes. Without a handle, it follows the app's newest \
-             change, such as a held release that a person has just accepted.",
+             while the state is running; a first build can take minutes. A running answer has only the new notes. A \
+             release that does not become healthy fails only at its deadline, so if the hint or the notes show the \
+             cause, call `cancel`, fix it and deploy again. Without a handle, it follows the app's newest change, such \
+             as a held release that a person has just accepted.",
             // The server answers a call with a handle itself.
             |cli, _: Wait| verb(cli, "wait", Vec::new()),
         ),
@@ -82,7 +90,8 @@ pub(super) fn all() -> Vec<Tool> {
             "explain_failure",
             Reads,
             "Explains why the latest change failed or is held: the reason, a hint, and the end of the log of the \
-             build, the release command, the crashed instance or the rehearsal.",
+             build, the release command, the crashed instance or the rehearsal. For a change that is under way, it \
+             shows what delays it and the last log lines.",
             |cli, Nothing {}| async move { diagnosis::explain_failure(&cli).await },
         )
         .keeping_end(),
@@ -90,8 +99,8 @@ pub(super) fn all() -> Vec<Tool> {
             "logs",
             Reads,
             "Returns the newest log lines of the running instances. With grep, since or until, it searches the stored \
-             logs, which include crashed instances, release commands and failed requests. With build, it returns the \
-             end of that build's log.",
+             logs, which include crashed instances, release commands and failed requests. Without process, a search \
+             also has the lines of add-ons. With build, it returns the end of that build's log.",
             logs,
         )
         .keeping_end(),
@@ -119,7 +128,8 @@ pub(super) fn all() -> Vec<Tool> {
             "set_config",
             Replaces,
             "Sets and removes config vars, the app's secret environment variables, in one release that restarts the \
-             app. Values cannot be read back.",
+             app and runs its release command again. For the role deployer, an app with data is backed up and that \
+             command is rehearsed first, which takes minutes. Values cannot be read back.",
             set_config,
         ),
         Tool::new(
@@ -144,8 +154,10 @@ pub(super) fn all() -> Vec<Tool> {
         Tool::new(
             "rollback",
             Replaces,
-            "Runs the code and settings of an earlier release again. It does not restore data, so migrations stay \
-             applied. If data was lost, tell a person, who can return it to a restore point.",
+            "Runs the code and settings of an earlier release again, including its release command. For the role \
+             deployer, an app with data is backed up and that command is rehearsed first, which takes minutes. A \
+             rollback does not restore data, so migrations stay applied. If data was lost, tell a person, who can \
+             return it to a restore point.",
             roll_back,
         ),
         Tool::new(

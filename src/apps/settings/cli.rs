@@ -107,8 +107,8 @@ async fn list(cli: &Cli) -> Outcome {
     hidden.iter().for_each(|one| cli.say(&format!("warning: {}", one.as_config_var())));
     let bound = Vec::from_iter(addons.iter().flat_map(|one| &one.variables));
     let json = json!({"version": version, "names": names, "bound": bound, "hidden": hidden});
-    // Scripts read the version from the first line, or skip that line. To a person it means nothing.
-    if cli.json || !std::io::stdout().is_terminal() {
+    // Scripts read the version from the first line, or skip that line. To a person or an agent it means nothing.
+    if cli.tool.is_none() && (cli.json || !std::io::stdout().is_terminal()) {
         return cli.show(&json, &format!("version {version}\n{}", names.join("\n")));
     }
     if names.is_empty() {

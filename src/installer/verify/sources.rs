@@ -58,8 +58,10 @@ end
 "#;
 
 /// Its `shpyrd.yaml`. The installation's variables may be secret, and its default access may close the app.
+/// PostgreSQL's image declares a `VOLUME`, which the app does not use.
 pub(super) fn settings() -> Value {
-    json!({"access": "public", "globals": false, "rollout": {"watch": "0s"}, "processes": {"web": {"port": PORT}}})
+    let web = json!({"port": PORT, "temporaryFolders": ["/var/lib"]});
+    json!({"access": "public", "globals": false, "rollout": {"watch": "0s"}, "processes": {"web": web}})
 }
 
 /// Reads the name of an image, which goes into a Dockerfile.
@@ -129,6 +131,7 @@ mod tests {
         let file = settings_file::parse("shpyrd.yaml", &settings().to_string()).unwrap();
         assert!(file.warnings.is_empty());
         assert_eq!(file.settings.processes["web"].port, Some(PORT.into()));
+        assert_eq!(file.settings.processes["web"].temporary_folders, ["/var/lib"]);
     }
 
     #[test]

@@ -21,7 +21,9 @@ async fn statuses(is_loaded: bool) -> Vec<Option<u16>> {
         settings["entryPoints"][name]["address"] = Value::from(address.to_string());
     }
     settings.as_object_mut().unwrap().retain(|key, _| !matches!(key.as_str(), "experimental" | "accessLog"));
-    settings["providers"] = json!({"file": {"filename": "dynamic.yaml", "watch": false}});
+    assert_eq!(settings["providers"]["providersThrottleDuration"], "0s", "a throttled file may be applied too late");
+    settings["providers"].as_object_mut().unwrap().remove("kubernetesIngress");
+    settings["providers"]["file"]["filename"] = json!("dynamic.yaml");
     for service in ["console", "visitors"] {
         let servers = json!([{"url": format!("http://{no_console}")}]);
         dynamic["http"]["services"][service]["loadBalancer"]["servers"] = servers;

@@ -45,9 +45,9 @@ pub(crate) struct StoredLogSearch {
     /// Also this many lines of the same instance before and after each match, from 0 to 100. At most 100 matches are
     /// then returned.
     pub context: Option<u32>,
-    /// The same, only before each match. It overrides `context`.
+    /// The number of lines before each match. It overrides `context`.
     pub before_context: Option<u32>,
-    /// The same, only after each match. It overrides `context`.
+    /// The number of lines after each match. It overrides `context`.
     pub after_context: Option<u32>,
 }
 

@@ -55,9 +55,9 @@ pub(crate) struct LogSearch {
     pub after: Option<String>,
     /// Also this many lines of the same instance before and after each match, from 0 to 100.
     pub context: Option<u32>,
-    /// The same, only before each match. It overrides `context`.
+    /// The number of lines before each match. It overrides `context`.
     pub before_context: Option<u32>,
-    /// The same, only after each match. It overrides `context`.
+    /// The number of lines after each match. It overrides `context`.
     pub after_context: Option<u32>,
 }
 

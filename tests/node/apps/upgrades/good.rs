@@ -30,8 +30,7 @@ pub(super) async fn without_verify(scene: &Scene<'_>) -> Result<()> {
 /// The release changes the edge's configuration, and so replaces its only pod.
 pub(super) async fn with_verify(scene: &Scene<'_>) -> Result<()> {
     verify::provide_images(scene.world).await?;
-    let edits =
-        [Edit::Text { old: "'providersThrottleDuration': '200ms'", new: "'providersThrottleDuration': '199ms'" }];
+    let edits = [Edit::Text { old: "'throttleDuration': '200ms'", new: "'throttleDuration': '199ms'" }];
     let mut required = BTreeSet::new();
     tokio::select! {
         upgraded = Box::pin(upgrade(scene, &edits, "")) => upgraded?,

@@ -9,6 +9,7 @@
 //! | | |
 //! |---|---|
 //! | `begin` | chooses, downloads and plans, and changes nothing |
+//! | `summary` | shortens the release's plan |
 //! | `drive` | runs the journal's steps, which `bko_core::upgrade` decides |
 //! | `working`, `apps` | what works before, and whether it works afterwards |
 //! | `release` | the signed list, and its archives |
@@ -23,6 +24,7 @@ mod folder;
 mod outcome;
 mod release;
 mod store;
+mod summary;
 mod working;
 
 use std::path::PathBuf;
@@ -57,7 +59,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 #[derive(clap::Args)]
 pub(crate) struct UpgradeArgs {
     /// The release to install, even if it has failed before [default: the newest]
-    #[arg(id = "release", value_name = "VERSION", conflicts_with_all = ["from", "bundle"])]
+    #[arg(id = "release", value_name = "VERSION", conflicts_with_all = ["from", "bundle"], value_parser = version)]
     release: Option<Version>,
     /// Take the release from this archive; releases.json and releases.json.sig must be beside it
     #[arg(long, value_name = "ARCHIVE")]
@@ -94,6 +96,10 @@ pub(crate) struct UpgradeArgs {
     /// Flags for the new version's `cluster init`, such as --confirm-prune or --set
     #[arg(last = true, value_name = "INIT_FLAGS")]
     init_flags: Vec<String>,
+}
+
+fn version(text: &str) -> Result<Version, &'static str> {
+    text.parse().map_err(|_| "expected a version such as 0.3.5")
 }
 
 /// What all parts of one run share.
@@ -133,7 +139,14 @@ async fn upgrade(args: &UpgradeArgs, global: &Global) -> Result<Outcome, Failure
         return begin::begin(&run).await;
     };
     if args.check {
-        let message = format!("the upgrade to {} has not finished; it was last {}", journal.to, journal.step);
+        if run.store.is_lease_renewed().await? {
+            let message = format!("the upgrade to {} is running, and is {}", journal.to, journal.step);
+            return Err(because(Reason::TooMany, message).hint("`bko-install cluster status` shows its step"));
+        }
+        let message = format!(
+            "the upgrade to {} has not finished; it was last {}, and `bko-install cluster upgrade` ends it",
+            journal.to, journal.step
+        );
         let unfinished = Outcome::from(outcome::event(Kind::Interrupted, &journal.to, &message, None));
         return Ok(Outcome { code: Some(Code::ChangesPending), ..unfinished });
     }
@@ -236,4 +249,15 @@ fn clock() -> Instant {
 #[expect(clippy::disallowed_methods, reason = "events carry their time, and the window depends on it")]
 fn now() -> Timestamp {
     Timestamp::now()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_version_is_answered_with_an_example() {
+        assert_eq!(version("0.3.5"), Ok(Version::new(0, 3, 5)));
+        assert_eq!(version("banana"), Err("expected a version such as 0.3.5"));
+    }
 }

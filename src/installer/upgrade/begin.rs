@@ -21,6 +21,7 @@ use semver::Version;
 use super::folder::{Folder, InitFlags};
 use super::outcome::{Idle, Outcome, event};
 use super::release::{self, Choice, ErrorKind, Release, Releases, Wanted};
+use super::summary::summary;
 use super::{Run, drive, nothing_installed, now, working};
 
 /// A release that this run may install.
@@ -65,15 +66,14 @@ pub(super) async fn begin(run: &Run<'_>) -> Result<Outcome, Failure> {
     let Choice { release, goal } = match releases.choose(if args.unattended { &allowed } else { &any }) {
         Ok(Some(choice)) => choice,
         Ok(None) => return Ok(nothing_chosen(&releases, &any)),
-        Err(problem) => return run.stop(blocked("", &problem)).await,
+        Err(problem) => return Ok(run.stop(blocked("", &problem)).await?.caused_by(&problem)),
     };
     if let Some(why) = reason_to_wait(&settings, &state, release).filter(|_| args.unattended) {
-        return Ok(Outcome::idle(Idle::Waiting, &format!("release {} is available, but {why}", release.version)));
+        return Ok(Outcome::waiting(&release.version.to_string(), why));
     }
     if let Some(goal) = goal {
         run.say(&format!("{goal} needs {} first, so upgrade once more afterwards", release.version));
     }
-    show(run, &releases.notes(&installed, release));
     let candidate = Candidate { installation: &installation, settings: &settings, releases: &releases, release };
     run.exclusively(async |folder| candidate.install(run, folder).await).await
 }
@@ -118,7 +118,7 @@ fn nothing_chosen(releases: &Releases, any: &Wanted<'_>) -> Outcome {
         true => format!("it has failed before; `bko-install cluster upgrade {version}` tries it again"),
         false => "upgrades.automatic or upgrades.minAge does not allow it".to_owned(),
     };
-    Outcome::idle(Idle::Waiting, &format!("release {version} is available, but {why}"))
+    Outcome::waiting(&version, &why)
 }
 
 fn reason_to_wait(settings: &Settings, state: &State, release: &Release) -> Option<&'static str> {
@@ -146,7 +146,7 @@ async fn upgradable(run: &Run<'_>, values: &Values) -> Result<Result<Installed, 
         let message = format!("this executable is {VERSION}, but {} is installed", installed.version);
         return refusal(
             &message,
-            "use the executable of the installed version, or run `cluster init` with the later one",
+            "use the executable of the installed version, or run `bko-install cluster init` with the later one",
         );
     }
     if !installed.is_complete {
@@ -179,12 +179,11 @@ async fn refuse_release(run: &Run<'_>, version: &str, error: release::Error) -> 
         ErrorKind::Unreachable if version.is_empty() => Kind::Unreachable,
         ErrorKind::Unreachable | ErrorKind::InvalidList | ErrorKind::Local => Kind::Blocked,
     };
-    let message = format!("{VERSION} still runs, and was not upgraded: {}", error.problem.error);
-    let mut outcome = run.stop(event(kind, version, &message, error.problem.hint.as_deref())).await?;
-    if error.problem.exit_code() == Code::NotReady {
-        outcome.code = Some(Code::NotReady);
-    }
-    Ok(outcome)
+    let message = match run.args.check {
+        true => error.problem.error.clone(),
+        false => format!("{VERSION} still runs, and was not upgraded: {}", error.problem.error),
+    };
+    Ok(run.stop(event(kind, version, &message, error.problem.hint.as_deref())).await?.caused_by(&error.problem))
 }
 
 /// Prints the notes or the plan. In JSON, standard output has only the result.
@@ -199,7 +198,8 @@ impl Candidate<'_> {
     async fn install(&self, run: &Run<'_>, folder: &Folder) -> Result<Outcome, Failure> {
         let (args, version) = (run.args, self.release.version.to_string());
         // Another run may have begun, or ended, before this one got the locks.
-        if run.store.load().await?.running.is_some() {
+        let state = run.store.load().await?;
+        if state.running.is_some() {
             return Err(refused("another upgrade has not finished").hint("run this command again to end it"));
         }
         let installed = match upgradable(run, &self.installation.values).await? {
@@ -216,13 +216,22 @@ impl Candidate<'_> {
             return refuse_release(run, &version, error).await;
         }
         let flags = self.init_flags(run)?;
-        if let Some(obstacle) = review_plan(run, folder, &flags, &version).await {
+        let obstacle = review_plan(run, folder, &flags, &version).await;
+        show(run, &self.releases.notes(&VERSION.parse::<Version>()?, self.release));
+        if let Some(obstacle) = obstacle {
             return run.stop(obstacle).await;
         }
+        let failure = earlier_failure(&state, &version);
         if args.check {
-            let named = named(run, &version);
-            let message = format!("`bko-install cluster upgrade{named}` upgrades from {VERSION} to {version}");
+            let command = format!("`bko-install cluster upgrade{}`", named(run, &version));
+            let message = match failure {
+                Some(failure) => format!("{failure}; {command} tries it again"),
+                None => format!("{command} upgrades from {VERSION} to {version}"),
+            };
             return Ok(event(Kind::Available, &version, &message, None).into());
+        }
+        if let Some(failure) = failure {
+            run.say(&failure);
         }
         if args.unattended {
             working::wait_for_pods(run).await;
@@ -255,10 +264,22 @@ impl Candidate<'_> {
     }
 }
 
+/// Says that this release has failed before, and why if its event is still kept.
+fn earlier_failure(state: &State, version: &str) -> Option<String> {
+    let last =
+        state.events.iter().rfind(|it| it.version == version && matches!(it.kind, Kind::Failed | Kind::RollbackFailed));
+    match last {
+        Some(last) => Some(format!("release {version} has failed before ({})", last.message)),
+        None => state.failed.iter().any(|it| it == version).then(|| format!("release {version} has failed before")),
+    }
+}
+
 /// Shows the release's own plan. Returns what keeps it from being carried out.
 async fn review_plan(run: &Run<'_>, folder: &Folder, flags: &InitFlags, version: &str) -> Option<Event> {
     if !run.args.unattended {
-        show(run, &run.install_verb(&folder.release(), &["plan"], flags).await.stdout);
+        let whole = run.install_verb(&folder.release(), &["plan"], flags).await.stdout;
+        let text = if run.global.verbose > 0 { whole } else { summary(&whole) };
+        show(run, &text);
     }
     let plan = run.install_verb(&folder.release(), &["plan", "--json"], flags).await;
     let (result, command) = (plan.result(), format!("bko-install cluster upgrade{}", named(run, version)));
@@ -297,5 +318,20 @@ async fn confirm(version: &str) -> Result<(), Failure> {
     match answer.unwrap_or_default().trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(refused("nothing was changed")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_failure_is_named_with_its_cause() {
+        let mut state = State::default();
+        state.mark_failed("0.3.4");
+        assert_eq!(earlier_failure(&state, "0.3.4").unwrap(), "release 0.3.4 has failed before");
+        state.record(event(Kind::Failed, "0.3.4", "no pod", None));
+        assert_eq!(earlier_failure(&state, "0.3.4").unwrap(), "release 0.3.4 has failed before (no pod)");
+        assert_eq!(earlier_failure(&state, "0.3.5"), None);
     }
 }

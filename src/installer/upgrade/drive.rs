@@ -2,13 +2,15 @@
 
 use bko_base::VERSION;
 use bko_base::error::refused;
-use bko_core::upgrade::{Journal, Next, Observed, Setback, Step};
+use bko_core::upgrade::{Event, Journal, Kind, Next, Observed, Setback, Step};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::commands::cluster::{WhereArgs, return_to};
 
 use super::folder::Folder;
 use super::outcome::{Idle, Outcome};
 use super::{Run, child, now, working};
+
+const TRIAL_FAILED: &str = "trying the migrations on a copy of the console's database failed";
 
 /// Ends the upgrade that an earlier run has begun.
 pub(super) async fn resume(run: &Run<'_>, folder: &Folder) -> Result<Outcome, Failure> {
@@ -49,7 +51,10 @@ pub(super) async fn drive(run: &Run<'_>, folder: &Folder, mut journal: Journal) 
             }),
             Step::Rollback => roll_back(run, folder, &mut journal, &observed).await,
         };
-        if let Err(Setback::Release(cause) | Setback::Other(cause)) = &result {
+        // No rollback follows the preparation, so its cause is in the very next line.
+        if journal.step != Step::Prepare
+            && let Err(Setback::Release(cause) | Setback::Other(cause)) = &result
+        {
             run.say(cause);
         }
         if let Some(ending) = journal.advance(result) {
@@ -60,10 +65,26 @@ pub(super) async fn drive(run: &Run<'_>, folder: &Folder, mut journal: Journal) 
     let ended = run.store.update(|state| {
         if state.running.is_some() {
             state.end(&journal, &ending, time);
+            if let Some(event) = state.events.last_mut() {
+                advise_on_trial(event);
+            }
         }
     });
     ended.await?;
-    Ok(journal.event(&ending, time).into())
+    let mut event = journal.event(&ending, time);
+    advise_on_trial(&mut event);
+    Ok(event.into())
+}
+
+/// The same migrations fail on the same data again, so the usual hint to try again would lead nowhere.
+fn advise_on_trial(event: &mut Event) {
+    if event.kind == Kind::Failed && event.message.contains(TRIAL_FAILED) {
+        event.hint = Some(format!(
+            "nothing was changed; you need a later release, unless you repair the cause and then run \
+             `bko-install cluster upgrade {}`",
+            event.version
+        ));
+    }
 }
 
 async fn prepare(run: &Run<'_>, folder: &Folder, journal: &mut Journal) -> Result<(), Setback> {
@@ -77,7 +98,7 @@ async fn prepare(run: &Run<'_>, folder: &Folder, journal: &mut Journal) -> Resul
     }
     run.say("  trying the migrations on a copy of the console's database");
     let rehearsal = child::run(&mut run.command(&folder.release(), &["database", "rehearse", "--json"])).await;
-    rehearsal.require(Setback::Release, "the rehearsal failed")
+    rehearsal.require(Setback::Release, TRIAL_FAILED)
 }
 
 async fn apply(run: &Run<'_>, folder: &Folder) -> Result<(), Setback> {
@@ -112,4 +133,23 @@ async fn roll_back(
         }
     }
     working::require_old_version(run, journal).await.map_err(Setback::Other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::outcome::event;
+    use super::*;
+
+    #[test]
+    fn only_a_failed_trial_asks_for_a_later_release() {
+        for (kind, cause, is_advised) in [
+            (Kind::Failed, TRIAL_FAILED, true),
+            (Kind::Interrupted, TRIAL_FAILED, false),
+            (Kind::Failed, "no pod", false),
+        ] {
+            let mut ended = event(kind, "0.3.5", &format!("0.3.3 still runs: {cause}: why"), Some("try again"));
+            advise_on_trial(&mut ended);
+            assert_eq!(ended.hint.unwrap().starts_with("nothing was changed; you need a later release"), is_advised);
+        }
+    }
 }

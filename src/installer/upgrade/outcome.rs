@@ -1,6 +1,7 @@
 //! The one result of a run, as text or JSON, and its exit code.
 
 use bko_base::VERSION;
+use bko_base::error::Problem;
 use bko_core::upgrade::{Event, Kind};
 use bko_engine::cli::exit::{self, Code, Failure};
 use bko_engine::cli::{Global, Output, report};
@@ -57,6 +58,18 @@ impl Outcome {
         Self { result: Verdict::Idle(why), from, version: String::new(), message, hint: None, code: None }
     }
 
+    /// There is a release, which this run leaves alone.
+    pub(super) fn waiting(version: &str, why: &str) -> Self {
+        let message = format!("release {version} is available, but {why}");
+        Self { version: version.to_owned(), ..Self::idle(Idle::Waiting, &message) }
+    }
+
+    /// Takes the problem's exit code if that says more than the result: waiting may help, or something does not exist.
+    pub(super) fn caused_by(self, problem: &Problem) -> Self {
+        let code = Some(problem.exit_code()).filter(|code| matches!(code, Code::NotReady | Code::NotFound));
+        Self { code: code.or(self.code), ..self }
+    }
+
     pub(super) fn print(self, output: Output, global: &Global) -> Result<(), Failure> {
         if let Some(code) = self.code.filter(|code| *code != Code::ChangesPending) {
             report::complain(&format!("error: {}", self.message));
@@ -90,5 +103,24 @@ impl Run<'_> {
             recorded.await?;
         }
         Ok(event.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_base::error::Reason;
+
+    use super::*;
+
+    #[test]
+    fn a_waiting_release_has_its_version_and_a_missing_one_its_exit_code() {
+        let waiting = Outcome::waiting("0.3.5", "it has failed before");
+        assert_eq!((waiting.version.as_str(), waiting.code), ("0.3.5", None));
+        for (reason, code) in
+            [(Reason::NotFound, Code::NotFound), (Reason::Unavailable, Code::NotReady), (Reason::Failed, Code::Refused)]
+        {
+            let blocked = Outcome::from(event(Kind::Blocked, "", "no", None));
+            assert_eq!(blocked.caused_by(&Problem::new(reason, "no")).code, Some(code));
+        }
     }
 }

@@ -56,7 +56,9 @@ impl Releases {
     pub(crate) async fn beside_archive(file: &Path, keys: &[String]) -> Result<(Self, Version), Error> {
         let path = file.to_owned();
         let digest = blocking(move || File::open(&path).and_then(executable::sha256)).await?.map_err(|error| {
-            ErrorKind::Local.error(format!("cannot read {file:?}: {error}"), "name the .tar.gz file of a release")
+            let failure =
+                ErrorKind::Local.error(format!("cannot read {file:?}: {error}"), "name the .tar.gz file of a release");
+            if error.kind() == std::io::ErrorKind::NotFound { failure.not_found() } else { failure }
         })?;
         let releases = Self::read(Location::File(file.with_file_name(LIST_FILE)), keys).await?;
         let has_digest = |release: &&Release| release.archives.values().any(|archive| archive.sha256 == digest);

@@ -1,5 +1,7 @@
 //! The state in the cluster, and the Lease that excludes runs on other machines. IO: the API server.
 
+use std::time::Duration;
+
 use anyhow::Context as _;
 use bko_base::error::hinted;
 use bko_base::names::INSTALLER_MANAGER;
@@ -7,6 +9,7 @@ use bko_core::upgrade::{CONFIG_MAP, KEY, State};
 use bko_engine::cli::exit::Failure;
 use bko_engine::cluster::lock::{self, Lock, LockError};
 use bko_engine::cluster::record;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, Resource as _};
@@ -15,15 +18,34 @@ use tokio::time::{sleep, timeout};
 use super::{POLL_INTERVAL, REQUEST_TIMEOUT, Run};
 
 const WRITE_ATTEMPTS: u32 = 5;
+/// A run renews its Lease every three seconds.
+const RENEWAL_WAIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Store {
     maps: Api<ConfigMap>,
+    leases: Api<Lease>,
     namespace: String,
 }
 
 impl Store {
     pub(super) fn new(client: &Client, namespace: &str) -> Self {
-        Self { maps: Api::namespaced(client.clone(), namespace), namespace: namespace.to_owned() }
+        Self {
+            maps: Api::namespaced(client.clone(), namespace),
+            leases: Api::namespaced(client.clone(), namespace),
+            namespace: namespace.to_owned(),
+        }
+    }
+
+    /// Whether a run is alive. It only reads, so it keeps no other run from beginning, and it compares no clocks.
+    pub(super) async fn is_lease_renewed(&self) -> anyhow::Result<bool> {
+        let Some(before) = self.lease().await? else { return Ok(false) };
+        sleep(RENEWAL_WAIT).await;
+        Ok(self.lease().await?.is_none_or(|after| after.spec != before.spec))
+    }
+
+    async fn lease(&self) -> anyhow::Result<Option<Lease>> {
+        let failed = || format!("cannot read Lease {}/{CONFIG_MAP}", self.namespace);
+        timeout(REQUEST_TIMEOUT, self.leases.get_opt(CONFIG_MAP)).await.with_context(failed)?.with_context(failed)
     }
 
     pub(super) async fn load(&self) -> anyhow::Result<State> {

@@ -70,14 +70,15 @@ fn choose_named<'a>(
     }
     if named < installed {
         let message = format!("release {named} is older than the installed {installed}");
-        return Err(Problem::new(Reason::Refused, message).hint("`cluster rollback` returns to an earlier revision"));
+        return Err(Problem::new(Reason::Refused, message)
+            .hint("`bko-install cluster rollback` returns to an earlier revision"));
     }
     let Some(release) = releases.iter().find(|release| release.version == *named) else {
         let hint = match newest(later(releases, installed, architecture)) {
             Some(release) => format!("its newest release is {}", release.version),
             None => format!("it has no release after the installed {installed}"),
         };
-        return Err(Problem::new(Reason::Refused, format!("the list has no release {named}")).hint(hint));
+        return Err(Problem::new(Reason::NotFound, format!("the list has no release {named}")).hint(hint));
     };
     if !release.archives.contains_key(architecture) {
         return Err(no_archive(release, architecture));

@@ -46,6 +46,12 @@ impl Error {
         self.problem.reason = Reason::Unavailable;
         self
     }
+
+    /// The same for a file that does not exist.
+    pub(super) fn not_found(mut self) -> Self {
+        self.problem.reason = Reason::NotFound;
+        self
+    }
 }
 
 pub(super) fn cannot_write(path: &Path, error: &io::Error) -> Error {

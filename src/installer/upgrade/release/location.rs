@@ -146,7 +146,7 @@ impl Location {
     }
 
     pub(super) fn missing(&self) -> Error {
-        self.unreachable("it does not exist")
+        self.unreachable("it does not exist").not_found()
     }
 
     fn unreachable(&self, why: &str) -> Error {

@@ -123,6 +123,11 @@ fn answer(folder: &Path, path: &str) -> Vec<u8> {
 fn assert_fails<T: std::fmt::Debug>(result: Result<T, Error>, kind: ErrorKind, words: &str) {
     let error = result.unwrap_err();
     assert!(error.kind == kind && error.problem.error.contains(words) && error.problem.hint.is_some(), "{error:?}");
+    if ["it does not exist", "No such file"].iter().any(|end| error.problem.error.contains(end))
+        && error.problem.error.starts_with("cannot read")
+    {
+        assert_eq!(error.problem.reason, bko_base::error::Reason::NotFound, "{error:?}");
+    }
 }
 
 /// `release-list.sh` wrote these files with openssl, during a change of keys. Installed versions read this format, so

@@ -82,7 +82,7 @@ async fn by_the_api(console: &Console, staging: &Project, shop: &Project) -> Res
     }
     olga.refused(&get, Value::Null, FORBIDDEN).await?;
     olga.refused(&post, json!({"from": "no-such-app"}), FORBIDDEN).await?;
-    mentions(&eve.refused(&post, json!({"from": "staged"}), FORBIDDEN).await?, &["developer in staged"])?;
+    mentions(&eve.refused(&post, json!({"from": "staged"}), FORBIDDEN).await?, &["deployer in staged"])?;
     let plan = eve.send(&get, Value::Null).await?;
     ensure!(plan["release"] == 3 && plan["liveRelease"] == 2 && plan["isCurrent"] == false, "{plan}");
     ensure!(column(&plan["commits"], "subject").first() == Some(&"Add a cart"), "{plan}");

@@ -96,6 +96,12 @@ run() { # PROGRAM [FLAG…]
     kube-apiserver) flags=("--version=$(cat $own/version)" --anonymous-auth=false --etcd-compaction-interval=0) ;;
     containerd) flags=("--config=$here/containerd.toml") ;;
     kubelet)
+        # containerd listens before it serves the CRI, and the kubelet exits if it comes in between.
+        for _ in {1..300}; do
+            last=$(grep -aoE 'starting containerd|successfully booted' $root/logs/containerd.log | tail -n 1)
+            [ "$last" = 'starting containerd' ] || break
+            sleep 0.1
+        done
         install -D -m 600 "$here/kubelet.yaml" $data/agent/etc/kubelet.conf.d/00-k3s-defaults.conf
         flags=("--version=$(cat $own/version)" "--config-dir=$data/agent/etc/kubelet.conf.d" "--cgroup-root=/$cgroup"
             "--kubeconfig=$root/node1.kubeconfig" "--root-dir=$data/agent/kubelet" --node-ip=192.168.64.2 --read-only-port=0)
